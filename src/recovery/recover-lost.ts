@@ -18,7 +18,6 @@ import {
   withWalDirectoryFromCommand,
 } from "../cluster/backup/archive-setting.ts";
 import { restoreSourceOf } from "../cluster/backup/backup.ts";
-import { backupToolFieldsOf } from "../cluster/backup/backup-tool.ts";
 import { highestTimeline } from "../cluster/backup/histories.ts";
 import type { RestoreReport } from "../cluster/backup/restore.ts";
 import type { ParsedTarget } from "../cluster/backup/restore-plan.ts";
@@ -109,7 +108,7 @@ export async function recoverLostCluster(
       );
     const { backups: report } = await ask({
       kind: "list-backups",
-      ...backupToolFieldsOf(tool),
+      tool,
       isPatient: true,
     });
     const chosen = chooseLostClusterBackup(report, request.body, request.target);

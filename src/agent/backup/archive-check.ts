@@ -14,11 +14,7 @@ import { messageOf } from "../../base/message-of.ts";
 import { type ArchiveStatus, historyFileName } from "../../cluster/backup/archive.ts";
 import { backupToolInUse } from "../../cluster/backup/archive-setting.ts";
 import { type Backup, isBackupOfCluster } from "../../cluster/backup/backup.ts";
-import {
-  type BackupTool,
-  backupToolFieldsOf,
-  type ConfiguredBackupTool,
-} from "../../cluster/backup/backup-tool.ts";
+import type { BackupTool, ConfiguredBackupTool } from "../../cluster/backup/backup-tool.ts";
 import {
   type ArchiveCheckProgress,
   type ArchiveCheckStatus,
@@ -351,8 +347,7 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
         failedAtMs: problem === null ? this.#lastFetches.failedAtMs : atMs,
       };
     } catch (error) {
-      // A failed request to the supervisor is no evidence about the archive. A supervisor of release 0.3.0
-      // does not know this request.
+      // A failed request to the supervisor is no evidence about the archive.
       log.info("archive.check-failed", { wal, error: messageOf(error) });
       this.#backoffUntilMs = clock.nowMs() + BACKOFF_AFTER_FAILURE_MS;
     } finally {
@@ -372,9 +367,7 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
     const { expiry } = this.options.consensus.state;
     const tablespaceFingerprint = this.options.tablespaceMark();
     try {
-      this.#backups = (
-        await ask(supervisor, { kind: "list-backups", ...backupToolFieldsOf(tool) })
-      ).backups.backups;
+      this.#backups = (await ask(supervisor, { kind: "list-backups", tool })).backups.backups;
     } catch (error) {
       this.#backups = null;
       log.info("archive.backups-unknown", { error: messageOf(error) });

@@ -400,7 +400,6 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
 
   /**
    * Returns the `lastWal` that the supervisor has stored, which may date from when this site accepted writes.
-   * Returns undefined if the supervisor's release is too old to report that field.
    */
   async #lastWalOfSupervisor(): Promise<string | null | undefined> {
     if (this.#lastReportedJson === JSON.stringify(null)) return null;

@@ -59,7 +59,6 @@ export class WalRearchiver {
     try {
       for (const memberId of holders) {
         const answer = await ask(memberId, REARCHIVE_WAL, { ...request, wal });
-        // A member or a supervisor of a release before 0.5.0 does not support the call.
         if (!answer.ok) log.info("archive.offer-failed", { wal, memberId, error: answer.error });
         else if (isMoreInformative(answer.value, mostInformative.result))
           mostInformative = { result: answer.value, memberId };

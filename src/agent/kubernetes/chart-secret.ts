@@ -41,8 +41,8 @@ export const CHART_SECRETS_DIRECTORY = "/etc/guacamole/secrets";
 /** The annotation with the hash (`specHashOf`) of the spec that was applied last. */
 export const APPLIED_ANNOTATION = "guacamole/applied";
 /**
- * The annotation with the id of the cluster to which the spec was applied. A leader of release 0.4.0 does not
- * write it.
+ * The annotation with the id of the cluster to which the spec was applied. A Secret may have been stored
+ * without it.
  */
 export const APPLIED_TO_ANNOTATION = "guacamole/applied-to";
 /** The annotation with the members' verdict on a spec that has not been applied. */

@@ -9,10 +9,10 @@ import { messageOf } from "../../base/message-of.ts";
 import { acceptsSessions } from "../../cluster/observation.ts";
 import {
   canDecodeOnDemand,
+  hasLogicalWalLevel,
   type LogicalSlot,
   type LogicalStatus,
   type ObservedLogicalSlots,
-  wantsLogicalSlots,
   whyNoSlotSync,
 } from "../../cluster/replication/logical-slots.ts";
 import { syncsSlotsBetweenSites } from "../../cluster/site/carried-slots.ts";
@@ -60,7 +60,7 @@ export class LogicalSlotLoop extends LoopBase<LogicalSlotLoopOptions> implements
   }
 
   async iterate(): Promise<IterationPause> {
-    const isLogicalEnabled = wantsLogicalSlots(this.options.consensus.state);
+    const isLogicalEnabled = hasLogicalWalLevel(this.options.consensus.state.spec);
     const primary = this.#primarySlots();
     const mayHaveUnsyncedSlots = this.#mayHaveUnsyncedSlots();
     const isStandbyCluster = this.#isStandbyCluster();
@@ -113,7 +113,7 @@ export class LogicalSlotLoop extends LoopBase<LogicalSlotLoopOptions> implements
         acceptsSessions(postgres) &&
         (this.#mayHaveSlots || postgres.logicalSlots !== undefined || this.#isStatusPending())
       );
-    const isLogicalEnabled = wantsLogicalSlots(this.options.consensus.state);
+    const isLogicalEnabled = hasLogicalWalLevel(this.options.consensus.state.spec);
     return (
       (isLogicalEnabled || this.#mayHaveSlots || this.#mayHaveUnsyncedSlots()) &&
       this.#primarySlots() !== undefined

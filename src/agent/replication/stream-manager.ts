@@ -111,9 +111,7 @@ export class StreamManager {
       await ask(this.#local.supervisor, { kind: "hang-up", what });
       this.#log.info("member.hung-up", { what, why });
     } catch (error) {
-      // This is no warning, because a supervisor of an older release refuses the request, but has short
-      // timeouts of its own.
-      this.#log.info("member.hang-up-failed", { what, why, error: messageOf(error) });
+      this.#log.warn("member.hang-up-failed", { what, why, error: messageOf(error) });
     }
   }
 }

@@ -78,9 +78,7 @@ export const BegunBackupSchema = t.Object(
           "The backup's name, which pgBackRest replaces when the backup ends. Absent if the request was a retry",
       }),
     ),
-    operation: t.Optional(
-      t.String({ description: "Its operation. Absent below feature level 6, and without a Raft leader" }),
-    ),
+    operation: t.Optional(t.String({ description: "Its operation. Absent without a Raft leader" })),
   },
   { title: "BegunBackup" },
 );

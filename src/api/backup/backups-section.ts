@@ -133,8 +133,8 @@ export const backups = section("backups", {
 });
 
 /**
- * Returns notices about the hosts on which pgBackRest cannot take backups. A host that does not answer, or
- * whose release lacks this test, is not named: its first backup reveals any problem.
+ * Returns notices about the hosts on which pgBackRest cannot take backups. A host that does not answer is not
+ * named: its first backup reveals any problem.
  */
 async function pgBackRestNotices(
   { backups }: ClusterSpec,

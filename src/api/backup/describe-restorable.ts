@@ -179,7 +179,7 @@ function describeReplacedHistory(atMs: number): string {
 
 /**
  * Returns when a restore or an accepted data loss last replaced the cluster's history, or null if that never
- * happened. Below feature level 6, only the record of the failover shows a restore.
+ * happened. A restore that was stored without a replaced history shows only in the record of its failover.
  */
 function historyReplacedAtMs({ replacedHistories = [], failovers = [] }: ClusterState): number | null {
   const restore = failovers.findLast(({ loss }) => loss === RESTORE_LOSS_TEXT);

@@ -162,7 +162,7 @@ async function standbysForRestore(
       return { member, isFree: answer.ok && (answer.value?.keptIn ?? null) === null };
     }),
   );
-  const [best, ...others] = rankForRestore(snapshot, candidates);
+  const [best, ...others] = rankForRestore(candidates);
   if (best !== undefined) return [best, ...others];
   throw conflict(
     "member-unsuitable",

@@ -152,8 +152,7 @@ function searchOrCopyStarter(
   work: () => Promise<SearchOrCopyWork>,
 ) {
   return async ({ operationId }: { readonly operationId?: string }) => {
-    if (operationId === undefined)
-      throw conflict("no-leader", "This needs a Raft leader, and a finished upgrade to guacamole 0.6.0.");
+    if (operationId === undefined) throw conflict("no-leader", "This needs a Raft leader.");
     await askHost(ports, member, { kind: "begin-look-back", operationId, ...(await work()) });
     return acceptedOperation({ snapshot: readSnapshot(ports), reply }, operationId);
   };

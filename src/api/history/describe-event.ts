@@ -21,7 +21,7 @@ export function describeEvent(event: StoredEvent): EventDocument {
   return { id, name, at: toInstant(atMs), message: eventText(event), fields: shownFields(event, fields) };
 }
 
-/** Returns the event as a sentence. An event that an older release stored already contains its sentence. */
+/** Returns the event as a sentence. An event that was stored with its sentence is shown with that one. */
 export function eventText({ name, message, fields }: ClusterEvent): string {
   const by = AUTHOR_TEXTS.get(fields["by"]);
   const readableFields = by === undefined ? fields : { ...fields, by };
@@ -47,10 +47,7 @@ const targetAsText = ({ to }: EventFields["switchover.scheduled"]): Fields => ({
   to: switchoverTargetText(to),
 });
 
-/**
- * For some events, the fields that the API adds or replaces with a readable text, as release 0.2.0 showed
- * them.
- */
+/** For some events, the fields that the API adds or replaces with a readable text. */
 const READABLE_FIELDS: { readonly [Name in EventName]?: (fields: EventFields[Name]) => Fields } = {
   "primary.appointed": syncStandbysAsText,
   "cohort.changing": syncStandbysAsText,

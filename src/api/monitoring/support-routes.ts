@@ -44,12 +44,7 @@ async function collectMemberFiles(ports: ApiPorts, { id, name: member }: Member)
   const files: SupportFile[] = [];
   for (const name of SUPPORT_FILES) {
     const answer = await ports.ask(id, SUPPORT_FILE, { name });
-    if (!answer.ok) {
-      const problem = answer.error.includes(`'${SUPPORT_FILE.method}'`)
-        ? "it runs a release before 0.4.0, which sends no files"
-        : `it does not answer ${ports.name} (${answer.error})`;
-      return { member, files, problem };
-    }
+    if (!answer.ok) return { member, files, problem: `it does not answer ${ports.name} (${answer.error})` };
     files.push(answer.value);
   }
   return { member, files, problem: null };

@@ -16,15 +16,7 @@ export function describeLostSlots(snapshot: ClusterSnapshot): Warning[] {
   const undeclaredPhysicalSlots = invalidatedSlots.filter(
     ({ name, database }) => database == null && !declaredSlots(spec).includes(name),
   );
-  // The status of logical slots is read too, because a primary of an older release reports its invalidated
-  // slots only there.
-  const reportedLogicalSlots = (status?.logical?.slots ?? []).filter(({ isLost }) => isLost);
-  const logicalSlots = [
-    ...reportedLogicalSlots,
-    ...invalidatedSlots.filter(
-      ({ name, database }) => database != null && !reportedLogicalSlots.some((each) => each.name === name),
-    ),
-  ];
+  const logicalSlots = invalidatedSlots.filter(({ database }) => database != null);
   return [
     ...managedPhysicalSlots.map(({ name }) => ({
       about: name,

@@ -74,7 +74,6 @@ function warningTextOf(
   const remedy = {
     disk: `To raise the limit, free space on the pg_wal disk of ${keeper}.`,
     configuration: `PostgreSQL on ${keeper} has not applied a higher wal_keep_size. 'guacamole config diff' lists the configuration lines that it rejects.`,
-    supervisor: `The supervisor of ${keeper} runs an older release, which cannot retain more WAL automatically. Raise wal_keep_size.`,
   }[retention.limitedBy];
   return {
     text: `${name} is ${renderBytes(retention.behindBytes)} of WAL behind, and ${keeper} can retain at most ${renderBytes(retention.limitBytes)} for it. Beyond that, ${name} needs the WAL archive or a new clone.`,

@@ -172,7 +172,7 @@ export const SubscriptionSchema = t.Object(
     now: orNull(
       t.Object(
         {
-          slot: t.Optional(orNull(t.String({ description: "Its slot on the publisher" }))),
+          slot: orNull(t.String({ description: "Its slot on the publisher" })),
           stall: t.Optional(
             t.String({ description: "Why it makes no progress. Absent: it is not known to stall" }),
           ),

@@ -78,9 +78,7 @@ async function waitForBackup(
     await followOperation(ports, client, operation);
     return client.get("/v1/backups");
   }
-  // A member of release 0.3.0 does not send the new backup's name. It only lists the backups that are
-  // running.
-  const { name = started.running.at(-1)?.name } = started;
+  const { name } = started;
   let backups: BackupsDocument = started;
   while (backups.running.some((each) => each.name === name)) {
     if (!(await sleepUnlessInterrupted(ports, POLL_MS)))

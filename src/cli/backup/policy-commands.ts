@@ -233,11 +233,7 @@ export function showPolicyCommand(ports: CliPorts) {
 }
 
 async function readPolicy(client: Client) {
-  // Members of release 0.3.0 send neither `backup` nor `rehearsal`.
-  const [{ spec }, { backup = null, rehearsal = null }] = [
-    await client.get("/v1/spec"),
-    await client.get("/v1/cluster"),
-  ];
+  const [{ spec }, { backup, rehearsal }] = [await client.get("/v1/spec"), await client.get("/v1/cluster")];
   const policy: BackupPolicy = spec.backups ?? {};
   return { policy, backup, rehearsal };
 }

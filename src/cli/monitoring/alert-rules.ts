@@ -69,10 +69,7 @@ const UNREACHABLE_MEMBERS = `${maxPerMemberQuery("guacamole_member_primary")} un
 const HAS_PRIMARY = `on (cluster_id) ${maxPerClusterQuery("guacamole_epoch")}`;
 const DOWN_TARGETS = `${KNOWN_TARGETS} and ${SAME_TARGET} up == 0`;
 
-/**
- * The warnings whose alerts use dedicated metrics, because members of earlier releases report those metrics
- * too.
- */
+/** The warnings whose alerts use dedicated metrics. */
 type WarningWithOwnMetric = "not-writable" | "majority-lost" | "no-failover" | "member-unreachable";
 
 function conditionsOf({
@@ -90,9 +87,9 @@ function conditionsOf({
     },
     "majority-lost": { expr: `${maxPerClusterQuery("guacamole_raft_has_leader")} == 0`, for: "30s" },
     // This alert does not fire while the scrape job gets an answer from a cluster of the same name with a new
-    // id (after a recovery), or from a target that reports no cluster (an earlier release).
+    // id (after a recovery).
     "no-member-answers": {
-      expr: `count by (${CLUSTER_LABELS}) (${DOWN_TARGETS} unless on (job, cluster_name) ${CLUSTER_INFO} unless on (job) (up == 1 unless ${SAME_TARGET} ${CLUSTER_INFO})) unless on (cluster_id) ${CLUSTER_INFO}`,
+      expr: `count by (${CLUSTER_LABELS}) (${DOWN_TARGETS} unless on (job, cluster_name) ${CLUSTER_INFO}) unless on (cluster_id) ${CLUSTER_INFO}`,
       for: "1m",
     },
     // A member of a known cluster is left to the other alerts, unless the cluster reports it as connected, in

@@ -16,9 +16,6 @@ export function notifyCommand(ports: CliPorts) {
     .addCommand(testCommand(ports));
 }
 
-const UPGRADE_UNFINISHED_NOTICE =
-  "Until the upgrade is finished ('guacamole upgrade'), only the loss of the quorum is notified.\n";
-
 function testCommand(ports: CliPorts) {
   return clientCommand("test")
     .summary("send a test notification from each host, and show the responses")
@@ -35,7 +32,7 @@ function testCommand(ports: CliPorts) {
         takesKey: false,
         deadlineMs: VALIDATION_DEADLINE_MS,
       });
-      const { trials, sendsEvents } = answer;
+      const { trials } = answer;
       if (trials.length === 0)
         throw new CliError(
           EXIT.refused,
@@ -49,12 +46,7 @@ function testCommand(ports: CliPorts) {
         each.detail,
       ]);
       const table = renderTable(["member", "receiver", "result", "answer"], rows);
-      printResult(
-        ports,
-        options.output,
-        answer,
-        () => `${table}${sendsEvents ? "" : UPGRADE_UNFINISHED_NOTICE}`,
-      );
+      printResult(ports, options.output, answer, () => table);
       const failedCount = trials.filter(({ isOk }) => !isOk).length;
       if (failedCount > 0)
         throw new CliError(

@@ -87,8 +87,7 @@ async function collectBundle(ports: CliPorts, options: ClientOptions): Promise<B
   const members = memberFiles.map((each) =>
     each.member === localFiles?.member ? withLocalFiles(each, localFiles) : each,
   );
-  // A member's own status.json is preferred, because the member knows which secrets to mask. A member of an
-  // earlier release sends none.
+  // A member's own status.json is preferred, because the member knows which secrets to mask.
   const hasMemberStatus = memberFiles.some(({ files }) =>
     files.some(({ name, state }) => name === "status.json" && state === "included"),
   );
@@ -101,11 +100,9 @@ async function fetchMemberFiles(client: Client, member: string): Promise<MemberF
     return await client.transport.get<MemberFiles>(path, MEMBER_DEADLINE_MS);
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
-    const { status, code } = error.problem ?? {};
+    const { status } = error.problem ?? {};
     if (status === 401 || status === 403) throw error;
-    const isOlderRelease = status === 404 && code !== "member-unknown";
-    const problem = isOlderRelease ? "the member that was asked runs a release before 0.4.0" : error.message;
-    return { member, files: [], problem };
+    return { member, files: [], problem: error.message };
   }
 }
 

@@ -4,7 +4,7 @@ import type { SlotsDocument } from "../../api/replication/slot-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { confirmDataLoss } from "../client/confirm-consequences.ts";
-import { CliError, EXIT, isProblem } from "../client/exit-code.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
@@ -177,12 +177,7 @@ async function awaitSlotProblem(
   database: string,
   name: string,
 ): Promise<string | null> {
-  const read = () =>
-    client.get(CONSUMER_PATH, { params: { database, name } }).catch((error: unknown) => {
-      // A member of release 0.3.0 does not have this endpoint.
-      if (isProblem(error, "method-not-allowed")) return { state: "in-force", reason: null };
-      throw error;
-    });
+  const read = () => client.get(CONSUMER_PATH, { params: { database, name } });
   const { state, reason } = await waitUntil(
     ports,
     SLOT_WAIT_MS_MAX,

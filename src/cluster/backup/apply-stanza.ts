@@ -30,6 +30,6 @@ export const archiveCommandOf = ({ spec }: ClusterState) =>
   spec.postgres?.parameters?.cluster?.["archive_command"];
 
 /** Checks whether `archive_command` is still the one that the cluster had before it recorded stanzas. */
-export function hasLegacyArchiveCommand(state: ClusterState): boolean {
+export function hasInheritedArchiveCommand(state: ClusterState): boolean {
   return state.jobs?.backup?.inheritedArchive === hashJson(archiveCommandOf(state) ?? "");
 }

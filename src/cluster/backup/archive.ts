@@ -76,7 +76,7 @@ export interface ArchiveStatus {
   readonly filledBefore?: string;
   /**
    * The member's part in checking that the archive returns the WAL that backups need. Absent if nothing is
-   * known yet, or if the member runs an older release.
+   * known yet.
    */
   readonly check?: ArchiveCheckStatus;
   /**
@@ -113,7 +113,7 @@ export interface RecordedArchive {
   readonly fromWal: string | null;
   /**
    * The ancestors of the timeline of `lastWal`. They show how much of another timeline history is covered by
-   * `lastWal`. Absent if they are unknown, or if the member runs an older release.
+   * `lastWal`. Absent if they are unknown.
    */
   readonly lastAncestors?: readonly Ancestor[];
   /** The file before which a former primary has filled a gap, as in `ArchiveStatus`. */

@@ -1,7 +1,7 @@
 /**
  * Repeats a host call that has timed out. On slow storage, listing the backups takes longer than one call may
  * last. The supervisor continues the listing, and the next call waits for that same listing. So a caller that
- * can wait asks again, which works with hosts of every release.
+ * can wait asks again.
  */
 import type { Clock } from "../../base/clock.ts";
 import { err } from "../../base/result.ts";

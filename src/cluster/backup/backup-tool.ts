@@ -40,13 +40,11 @@ export type ConfiguredBackupTool =
 
 /** The part of a member's status that describes its backup tool. */
 export interface BackupToolReport {
-  /**
-   * The tool with which this host takes backups. Absent if the member is a witness or runs an older release.
-   */
+  /** The tool with which this host takes backups. Absent if the member is a witness. */
   readonly backupTool?: BackupTool["kind"] | "none";
   /**
-   * The state of pgBackRest's stanza. Absent if no stanza is needed, if no server with the cluster's data
-   * runs on this host, or if the member runs an older release.
+   * The state of pgBackRest's stanza. Absent if no stanza is needed, or if no server with the cluster's data
+   * runs on this host.
    */
   readonly stanza?: StanzaStatus;
 }
@@ -108,27 +106,3 @@ export const STANZA_NAME_PATTERN = /^\w[\w.-]{0,99}$/;
 export const BACKUP_TYPES = ["full", "differential", "incremental"] as const;
 
 export type BackupType = (typeof BACKUP_TYPES)[number];
-
-/**
- * The fields that name a backup tool in a request to the supervisor. Members and supervisors of release 0.3.0
- * know only `directory`.
- */
-export interface BackupToolFields {
-  readonly tool?: BackupTool;
-  readonly directory?: string;
-}
-
-/** Returns the request fields for a tool, in a form that a supervisor of any release can read. */
-export function backupToolFieldsOf(tool: BackupTool): BackupToolFields {
-  return tool.kind === "pg_basebackup" ? { tool, directory: tool.directory } : { tool };
-}
-
-/**
- * Returns the backup tool that a request to the supervisor names.
- * @throws {Error} if the request names none.
- */
-export function backupToolInRequest({ tool, directory }: BackupToolFields): BackupTool {
-  if (tool !== undefined) return tool;
-  if (directory === undefined) throw new Error("the request names no backup tool");
-  return { kind: "pg_basebackup", directory, walDirectory: null };
-}

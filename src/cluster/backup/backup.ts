@@ -25,17 +25,14 @@ export interface Backup {
   readonly startWal: string;
   /**
    * The position from which the backup's data is consistent, according to its manifest. Absent if the
-   * manifest is missing, or if a supervisor of release 0.3.0 lists the backup.
+   * manifest is missing.
    */
   readonly end?: Position;
   readonly bytes: number;
   readonly isVerified: boolean;
   /** Set if pgBackRest has copied pages with wrong checksums into the backup. */
   readonly hasDamagedPages?: true;
-  /**
-   * The system identifier from the backup's control file. Absent if that file is missing, or if a supervisor
-   * of release 0.3.0 lists the backup.
-   */
+  /** The system identifier from the backup's control file. Absent if that file is missing. */
   readonly systemIdentifier?: string;
   /** If absent, the backup is a full backup. */
   readonly type?: BackupType;

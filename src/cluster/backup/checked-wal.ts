@@ -40,7 +40,7 @@ export interface ArchiveCheckProgress {
   readonly ranges: readonly { readonly from: number; readonly to: number }[];
   /**
    * `restore_command` has returned the segments from this LSN on only shortly after they were archived,
-   * perhaps from a cache that a power failure would empty. Absent in a record of a release before 0.5.0.
+   * perhaps from a cache that a power failure would empty. Absent in a record that was stored without it.
    */
   readonly youngFromLsn?: number;
   /** The timelines whose history files `restore_command` has returned. */
@@ -138,8 +138,8 @@ export function restoreCommandHashOf({
   systemIdentifier,
   formerSystems,
 }: ClusterState): string {
-  // The system identifier is omitted until the first change of the major version, because members of earlier
-  // releases must compute the same hash.
+  // The system identifier is omitted until the first change of the major version, because stored records have
+  // the hash without it.
   const systemSuffix = formerSystems === undefined ? "" : ` ${systemIdentifier}`;
   return hashJson(`${clusterId} ${restoreCommandOf(spec)}${systemSuffix}`);
 }

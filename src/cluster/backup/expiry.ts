@@ -23,7 +23,7 @@ export interface StorageReport {
   /** The work on this host that a removal must not disturb. Null if there is none. */
   readonly work: "restore" | "clone" | "backup" | null;
   readonly isRemoving: boolean;
-  /** A count that rises while a search for old WAL makes progress. Absent if none runs, and before 0.7.0. */
+  /** A count that rises while a search for old WAL makes progress. Absent if none runs. */
   readonly walFilesSeen?: number;
   /**
    * Values from the control file of the member's data. After a start, PostgreSQL replays WAL from `redoLsn`.
@@ -57,10 +57,8 @@ export interface BackupLocation {
 export interface HostStorage extends StorageReport {
   /** The member's wall clock time, without recent forward jumps (`decision/backup/steady-clock.ts`). */
   readonly steadyMs: number;
-  /**
-   * How long the member has been watching its wall clock for jumps. Absent if the member runs release 0.4.0.
-   */
-  readonly watchedMs?: number;
+  /** How long the member has been watching its wall clock for jumps. */
+  readonly watchedMs: number;
 }
 
 /** The boundary below which archived WAL is removed. */

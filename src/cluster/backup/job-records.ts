@@ -42,17 +42,17 @@ export interface JobRecord {
   readonly isOwed?: true;
   /**
    * Set if a backup is pending (`isOwed`) because the site was promoted. If absent, a pending backup is due
-   * to a change of the major version. The field exists since feature level 7.
+   * to a change of the major version.
    */
   readonly isOwedToPromotion?: true;
   /**
    * The most recent pgBackRest stanzas, oldest first. Only the record of backups has this field. Absent if no
-   * member has seen a stanza since feature level 7.
+   * stanza has been recorded.
    */
   readonly stanzas?: readonly RecordedStanza[];
   /**
-   * The hash of the `archive_command` that was set when the cluster reached feature level 7. Only the record
-   * of backups has this field.
+   * The hash of the `archive_command` with which the cluster archived before it recorded stanzas. The
+   * migration sets it. Only the record of backups has this field.
    */
   readonly inheritedArchive?: string;
   /**
@@ -134,8 +134,8 @@ export interface RestoreTestResult {
   readonly backupAtMs: number;
   readonly fault?: FaultKind;
   /**
-   * Set if the fault rests on evidence. If absent, release 0.4.0 may have mistaken busy storage or a wrong
-   * query for a fault. The field exists since feature level 7.
+   * Set if the fault rests on evidence. In a result that was stored without it, busy storage or a wrong query
+   * may have been mistaken for a fault.
    */
   readonly isProven?: true;
 }

@@ -38,7 +38,8 @@ export function restoreExpectationOf(
     namedTimeline === null
       ? (replacedHistory ?? currentHistory)
       : historyOfTimeline(state, currentHistory, namedTimeline);
-  // The failover history is searched because it also lists the restores from before feature level 6.
+  // The failover history is searched because it also lists restores that were stored without a replaced
+  // history.
   const laterRestore = state.failovers?.find(
     (each) => namedTimeline === null && each.loss === RESTORE_LOSS_TEXT && each.atMs > (atMs ?? Infinity),
   );

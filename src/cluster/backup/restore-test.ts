@@ -56,6 +56,6 @@ export interface RestoreTestReport {
    * nothing about the backup.
    */
   readonly fault?: FaultKind;
-  /** Set if the fault rests on evidence, as in `RestoreTestResult`. A supervisor of release 0.4.0 never sets it. */
+  /** Set if the fault rests on evidence, as in `RestoreTestResult`. */
   readonly isProven?: true;
 }

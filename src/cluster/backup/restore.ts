@@ -22,10 +22,7 @@ export interface RestoreTarget {
   readonly value: string;
 }
 
-/**
- * What the cluster expects of the result of a restore. All fields are absent in a request from a member of
- * release 0.3.0, and for a restore by hand.
- */
+/** What the cluster expects of the result of a restore. All fields are absent for a restore by hand. */
 export interface RestoreExpectation {
   /**
    * The system identifier of the cluster's PostgreSQL. If absent, the identifier of the member's data is
@@ -75,8 +72,8 @@ export interface RestoreRequest extends RestoreExpectation {
   /** Set if the copy is not to be verified against the backup's manifest. */
   readonly skipsVerify?: true;
   /**
-   * The id of the restore's operation. Absent if the restore is not recorded as an operation, as is the case
-   * below feature level 6.
+   * The id of the restore's operation. Absent if the restore is not recorded as an operation, as without a
+   * Raft leader.
    */
   readonly operationId?: string;
   /**

@@ -1,6 +1,6 @@
 /**
- * Masks an entry of the audit trail again when it is read. The entry may have been stored before a higher
- * feature level or a spec file made one of its values a secret.
+ * Masks an entry of the audit trail again when it is read. The entry may have been stored before a new
+ * masking rule or a spec file made one of its values a secret.
  */
 import type { AuditedValue } from "../command.ts";
 import { type HidingRule, isSecretParameter, MASK, maskedText } from "../spec/secrets.ts";
@@ -18,8 +18,8 @@ const QUOTED_STRING = /"((?:[^"\\]|\\.)*)("?)/g;
 
 /** Returns the audited value with the masking that it would get if it were stored at present. */
 export function maskAudited({ path, before, after }: AuditedValue, hides: HidingRule): AuditedValue {
-  // Names that match `isSecretParameter` are skipped. Every release has already masked those parameters, and
-  // a role may have such a name without being a secret.
+  // Names that match `isSecretParameter` are skipped. Every stored entry has those parameters masked, and a
+  // role may have such a name without being a secret.
   const isNewlySecret = (name: string) => hides(name) && !isSecretParameter(name);
   const isHidden = isNewlySecret(PARAMETER_PATH.exec(path)?.[1] ?? "");
   const mask = (json: string | null) => {

@@ -80,10 +80,7 @@ export interface LineFields {
   readonly "cluster.recovered": { member: string; isAbandoned: boolean };
   /** The operation was abandoned when the Raft group was recovered from one member. */
   readonly "operation.left-behind": Record<string, never>;
-  /**
-   * A running operation was added to the list again. Below feature level 7, newer operations had pushed it
-   * off the list.
-   */
+  /** The migration has listed a running operation again, which newer ones had pushed off the list. */
   readonly "operation.listed-again": Record<string, never>;
 }
 
@@ -96,9 +93,7 @@ export interface CodedLine {
 /** A line as it is stored in an operation's log. */
 export type OperationLine = { readonly atMs: number } & (
   | (CodedLine & { readonly message?: never })
-  /**
-   * A line is plain text if the text came with a command, or if the line was written below feature level 5.
-   */
+  /** A line is plain text if the text came with a command, or if the line was stored as a sentence. */
   | { readonly message: string; readonly code?: never; readonly fields?: never }
 );
 

@@ -18,8 +18,8 @@ export interface ObservationView {
  */
 const NO_CONTACT_LIMIT_MS = 5_000;
 /**
- * The time after which a member's next status is overdue. An idle member of any release checks its server at
- * least every two seconds, and a check takes three if neither the supervisor nor PostgreSQL answers.
+ * The time after which a member's next status is overdue. An idle member checks its server at least every two
+ * seconds, and a check takes three if neither the supervisor nor PostgreSQL answers.
  */
 export const STATUS_DUE_AFTER_MS = 5_000;
 

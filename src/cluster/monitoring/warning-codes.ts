@@ -49,7 +49,7 @@ export const WARNINGS = {
   ),
   "former-member-runs": critical(
     "A member of the cluster that this one was recovered from is still running. Two primaries may accept writes (split brain).",
-    "`guacamole status` says why it has not stopped. If this is the cluster to keep, run `guacamole recover confirm CLUSTER`. Members of releases before 0.5.0, and members of another recovery, must be stopped on their hosts.",
+    "`guacamole status` says why it has not stopped. If this is the cluster to keep, run `guacamole recover confirm CLUSTER`. Members that keep running, such as those of another recovery, must be stopped on their hosts.",
   ),
   "disk-full": critical(
     "A disk is full.",

@@ -28,8 +28,8 @@ const SECRET_PATTERNS: readonly RegExp[] = [
   /(passw(?:or)?d\s*=\s*)(?:"(?:[^"\\\n]|\\.)*"?|\\".*|'(?:[^'\\\n]|\\.|'')*'?)/gi,
   SECRET_ASSIGNMENT,
   /\b(https?:\/\/[^\s?"]+\?)[^\s"]+/g,
-  // These patterns mask the output of hooks and receivers in sentences, which any log line may quote. A log
-  // may still have the sentence of 0.5.0 for a refusal at shutdown.
+  // These patterns mask the output of hooks and receivers in sentences, which any log line may quote. A
+  // stored log may have a refusal at shutdown in any of these wordings.
   /(the hook \S+ of \S+ (?:ran|failed): ).*/gs,
   /(do not reach the (?:webhook|on-event hook): ).*/gs,
   /((?:refuses the switchover|hook refused it|before-switchover refuses): ).*/gs,

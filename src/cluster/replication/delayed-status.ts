@@ -35,11 +35,8 @@ export interface DelayedStatus {
    * get further.
    */
   readonly lacksWal?: "still" | "no-more";
-  /**
-   * The newest timeline whose history file the standby has. Release 0.3.0 reports neither this field nor
-   * `upMs`.
-   */
-  readonly knownTimeline?: TimelineId;
+  /** The newest timeline whose history file the standby has. */
+  readonly knownTimeline: TimelineId;
   /** How long the server has been running. */
-  readonly upMs?: number;
+  readonly upMs: number;
 }

@@ -148,8 +148,8 @@ export interface ReplicationReport {
 export interface SubscriptionState {
   readonly database: string;
   readonly name: string;
-  /** The name of the subscription's slot on the publisher. Absent if the primary is of release 0.3.0. */
-  readonly slot?: string | null;
+  /** The name of the subscription's slot on the publisher. Null if it has none. */
+  readonly slot: string | null;
   readonly isRunning: boolean;
   /** The number of subscribed tables. */
   readonly tables: number;

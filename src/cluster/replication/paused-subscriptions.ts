@@ -114,8 +114,8 @@ export function updatedRestorePause(
 }
 
 /**
- * Returns the declared subscriptions that must be neither enabled nor created. Below feature level 6 the
- * cluster state does not record restores, so the subscriptions that have a pause origin in the data
+ * Returns the declared subscriptions that must be neither enabled nor created. A cluster state may have been
+ * stored without the pause of a restore. Then the subscriptions that have a pause origin in the data
  * (`withPauseOrigin`) are used instead.
  */
 export function subscriptionsToKeepPaused(

@@ -6,10 +6,7 @@ import { quoteConninfoValue } from "../conninfo-value.ts";
 
 export interface NamedSlot {
   readonly name: string;
-  /**
-   * The database of a logical slot. Absent or null if the slot is physical, or if an older release reports
-   * it.
-   */
+  /** The database of a logical slot. Absent or null if the slot is physical. */
   readonly database?: string | null;
   readonly plugin?: string | null;
 }

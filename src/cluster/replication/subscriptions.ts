@@ -266,9 +266,8 @@ export interface SubscriptionProblem {
    * - `stalled`: the subscription makes no progress.
    * - `unsafe`: it confirms changes before the standbys have them.
    * - `unmet`: it is not as declared, or rows are missing.
-   * - `exposed`, `exposed-source`: it has `TablesWithSuperuserCode`. Reported from feature level 7 on.
+   * - `exposed`, `exposed-source`: it has `TablesWithSuperuserCode`.
    * - `left-slot`: `detail` says why a `LeftoverSlot` is not dropped, and `name` is the slot with its publisher.
-   *   Also reported from feature level 7 on.
    */
   readonly kind: "stalled" | "unsafe" | "unmet" | "exposed" | "exposed-source" | "left-slot";
   readonly detail: string;

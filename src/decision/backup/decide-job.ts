@@ -83,8 +83,8 @@ export function decideJob(view: JobView, job: Job): JobDecision {
 }
 
 /**
- * Checks whether a job must run even without a schedule. That needs a host with a backup tool. A member whose
- * release does not report its tool is assumed to have one.
+ * Checks whether a job must run even without a schedule. That needs a host with a backup tool. A member that
+ * has not reported its tool yet is assumed to have one.
  */
 export function isJobPending({ state, statuses }: Pick<JobView, "state" | "statuses">, job: Job): boolean {
   const record = state.jobs?.[job];

@@ -331,7 +331,7 @@ function nowWithoutClockJumps(
   { retention: { windowMs = 0 }, nowMs }: RetentionView,
   { clusterBackups, answers: storageReports }: StorageFacts,
 ): number {
-  const watchedMs = Math.max(...storageReports.map((each) => each.watchedMs ?? Number.POSITIVE_INFINITY));
+  const watchedMs = Math.max(...storageReports.map((each) => each.watchedMs));
   const endsMs = clusterBackups.map(({ endedAtMs }) => endedAtMs);
   return Math.min(
     nowWithoutUnseenJump(nowMs, endsMs, watchedMs, windowMs),

@@ -45,8 +45,8 @@ export function timelineSwitchStepOf(view: MemberView, delay: Delay): TimelineSw
   if (standbyTimeline >= lineage.timeline) return null;
   const isSafe = isTimelineArchived(view, lineage.timeline) || isTargetBeforeEpoch(view, delay);
   if (!isSafe || promises.walEpoch !== epoch) return "halt";
-  if (postgres.kind !== "standby" || postgres.late?.knownTimeline === undefined) return null;
-  const { isHalted, knownTimeline, upMs = 0 } = postgres.late;
+  if (postgres.kind !== "standby" || postgres.late === undefined) return null;
+  const { isHalted, knownTimeline, upMs } = postgres.late;
   // A halted standby is restarted, because it may already have opened the old timeline's segment.
   if (isHalted === true && delay.untilMs === undefined && delay.ms !== DELAY_MS_MAX) return "restart";
   if (knownTimeline >= lineage.timeline) return null;

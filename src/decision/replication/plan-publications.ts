@@ -109,8 +109,8 @@ function statementFor(
 
 /**
  * Checks whether a published table has the wanted columns and row filter. A filter that was set from the
- * declared text, by release 0.3.0 or by hand, is printed as `where` instead of in its reprinted form, so both
- * are accepted.
+ * declared text itself, as by hand, is printed as `where` instead of in its reprinted form, so both are
+ * accepted.
  */
 function isAsWanted(
   presentTable: PublishedTable | undefined,

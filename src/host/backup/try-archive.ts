@@ -2,9 +2,6 @@ import type { AnswerOf, RequestOf } from "../../cluster/host-calls.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import type { MemberPostgres } from "../local-postgres.ts";
 
-const OLD_SUPERVISOR_PROBLEM =
-  "the supervisor runs an older release: 'guacamole status' says how it is replaced";
-
 /**
  * Answers the host call `TRY_ARCHIVE`, which asks whether this host could archive WAL to a directory or a
  * pgBackRest stanza.
@@ -27,8 +24,6 @@ export async function testArchiveSetting(
     return {
       problem: `guacamole.toml takes backups with pgBackRest, so WAL must be archived to ${tool.stanza === null ? "a stanza" : `the stanza ${tool.stanza}`}`,
     };
-  const { understands = [] } = await ask(supervisor, { kind: "look", wantsKinds: true, isPatient: true });
-  if (!understands.includes("try-archive")) return { problem: OLD_SUPERVISOR_PROBLEM };
   const { archiveProblem, isEmpty } = await ask(supervisor, { kind: "try-archive", ...setting });
   return { problem: archiveProblem, ...(isEmpty === true ? { isEmpty } : {}) };
 }

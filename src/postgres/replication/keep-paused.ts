@@ -58,8 +58,7 @@ async function applyRestorePauseOnce(sql: postgres.Sql, pause: RestorePause): Pr
     ${PAUSE_SUBSCRIPTIONS_SQL};
     SELECT pg_replication_origin_drop(roname) FROM pg_replication_origin WHERE starts_with(roname, '${APPLIED_PAUSE_ORIGIN_PREFIX}');
     SELECT pg_replication_origin_create('${doneOrigin}')`);
-  // Under a supervisor of an older release, workers have already started. A worker that is copying a table
-  // would notice the pause only after the copy.
+  // A worker that has already started, and is copying a table, would notice the pause only after the copy.
   await sql.unsafe("SELECT pg_terminate_backend(pid) FROM pg_stat_subscription WHERE pid IS NOT NULL");
 }
 

@@ -1,6 +1,6 @@
 /**
  * Makes segment files harmless that are shorter than a segment. An interrupted `pg_rewind` leaves such files,
- * a rewind copies those of its source, and the rewinds of releases before 0.7.0 have left empty ones.
+ * a rewind copies those of its source, and a data directory may still have empty ones from past rewinds.
  *
  * PostgreSQL archives and recycles a file without checking its size. A standby cannot replay from a recycled
  * short file, because it reads whole pages, and its WAL receiver writes only the bytes that have arrived.

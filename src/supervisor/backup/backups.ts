@@ -2,7 +2,7 @@
 
 import { messageOf } from "../../base/message-of.ts";
 import type { Backup, BackupReport, DamagedEntry } from "../../cluster/backup/backup.ts";
-import { type BackupTool, backupToolInRequest } from "../../cluster/backup/backup-tool.ts";
+import type { BackupTool } from "../../cluster/backup/backup-tool.ts";
 import type { SupervisorComponents } from "../components.ts";
 import type { HostJob } from "../host-jobs.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
@@ -112,7 +112,7 @@ export class Backups {
    * @throws {RequestRefused} if the backup cannot start.
    */
   async begin({ member, operationId, ...request }: SupervisorRequest<"make-backup">): Promise<void> {
-    const tool = backupToolInRequest(request);
+    const { tool } = request;
     const driver = driverOf(tool);
     const { paths, installation, configuration, postmaster, jobs, clock, log } = this.#parts;
     const isRepeated = operationId !== undefined && this.#lastStartedBackup?.operationId === operationId;

@@ -5,7 +5,6 @@
  */
 
 import { join } from "node:path";
-import { backupToolInRequest } from "../../cluster/backup/backup-tool.ts";
 import type { RestoreTestReport } from "../../cluster/backup/restore-test.ts";
 import { NOTHING_DISCONNECTED } from "../../cluster/pooler/renewal.ts";
 import { recreateHistoryFiles } from "../../postgres/backup/taken-timelines.ts";
@@ -236,12 +235,10 @@ export const HANDLERS = {
 
   "make-backup": async ({ backups }, request) => {
     await backups.begin(request);
-    return { backups: backups.progress(backupToolInRequest(request)) };
+    return { backups: backups.progress(request.tool) };
   },
   "list-backups": async ({ backups }, request) => ({
-    backups: request.onlyProgress
-      ? backups.progress(backupToolInRequest(request))
-      : await backups.report(backupToolInRequest(request)),
+    backups: request.onlyProgress ? backups.progress(request.tool) : await backups.report(request.tool),
   }),
 
   "try-backup-tool": async ({ paths }, { tool }) => ({

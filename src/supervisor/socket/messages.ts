@@ -106,8 +106,6 @@ const ARCHIVE_WRITE_DEADLINE_MS = 310_000;
  */
 const RESTORE_DEADLINE_MS = 600_000;
 
-/** The fields that name a backup tool. See `BackupToolFields`. */
-const BACKUP_TOOL_FIELDS = { tool: optional(backupTool), directory: optional(text) };
 /**
  * `isPatient` selects a longer deadline. It is for a caller that cannot simply ask again in the next
  * iteration of a loop.
@@ -576,7 +574,7 @@ export const MESSAGES = {
   /** Starts a backup. The response comes as soon as the backup has started. */
   "make-backup": message({
     request: {
-      ...BACKUP_TOOL_FIELDS,
+      tool: backupTool,
       state: optional(sealedState),
       member: text,
       type: optional(oneOf(BACKUP_TYPES)),
@@ -591,7 +589,7 @@ export const MESSAGES = {
    * accessed, and no backup is listed.
    */
   "list-backups": message({
-    request: { ...BACKUP_TOOL_FIELDS, ...LONG_DEADLINE_FIELD, onlyProgress: flag },
+    request: { tool: backupTool, ...LONG_DEADLINE_FIELD, onlyProgress: flag },
     answer: backupsAnswer,
     deadlineMs: ({ isPatient, onlyProgress }) => {
       if (onlyProgress) return 5_000;

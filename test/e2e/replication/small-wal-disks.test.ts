@@ -194,7 +194,7 @@ describeLife(
       async (life) => {
         const { members } = life.cluster;
         const primary = await life.primary();
-        // Without their members the servers keep what the file says, as they did under release 0.5.0.
+        // Without their members the servers keep what the file says.
         for (const member of members) {
           await life.cluster.killMemberProcess(member);
           writeFileSync(join(stateDirectoryOf(member), "kept-wal.conf"), "wal_keep_size = '200MB'\n");

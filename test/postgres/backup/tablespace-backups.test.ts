@@ -37,11 +37,12 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       value: [`cp -a '${backup}' %p`, ...steps].join(" && "),
     });
 
-    const begin = () => m1.backups({ kind: "make-backup", directory: directory(), member: "m1" });
+    const tool = () => ({ kind: "pg_basebackup", directory: directory(), walDirectory: null }) as const;
+    const begin = () => m1.backups({ kind: "make-backup", tool: tool(), member: "m1" });
     async function makeBackup(): Promise<string> {
       await begin();
       const { backups, problem } = await until("the backup has ended", async () => {
-        const report = await m1.backups({ kind: "list-backups", directory: directory() });
+        const report = await m1.backups({ kind: "list-backups", tool: tool() });
         return report.running === null ? report : null;
       });
       expect(problem).toBeNull();

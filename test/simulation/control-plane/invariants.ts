@@ -7,7 +7,7 @@ import { RESTORE_LOSS_TEXT } from "../../../src/cluster/backup/restore.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import { whyDataUnknown } from "../../../src/cluster/failover/known-data.ts";
 import { lostWalIn } from "../../../src/cluster/failover/lost-commits.ts";
-import { isRunning, OPERATION_CLAIMS_LEVEL } from "../../../src/cluster/history/operations.ts";
+import { isRunning } from "../../../src/cluster/history/operations.ts";
 import { isRecoveryPromoting } from "../../../src/cluster/members/recover-group.ts";
 import type { MemberStatus, Observation } from "../../../src/cluster/observation.ts";
 import { commitRulesOf, type EpochState } from "../../../src/cluster/safety/epoch-state.ts";
@@ -463,7 +463,6 @@ export class Invariants {
 
   /** O13: the claims of an operation hold only while it is listed as running. */
   #checkOperations(state: ClusterState): void {
-    if (state.featureLevel < OPERATION_CLAIMS_LEVEL) return;
     const { restart, upgrade, switchover, authorityChange, reign } = state;
     // A handover that was withdrawn has ended, and the next appointment clears its record.
     const isWithdrawn = switchover?.toSite !== undefined && reign?.fence != null;

@@ -515,8 +515,10 @@ export class ModelProbePort implements ProbePort {
       const receivedLsn = isUnsaid ? replayedLsn : (received as Lsn);
       const walReceiver = supervisor.lie === null ? postgres.lookAtReceiver() : null;
       const isDelayed = postgres.effective?.late !== undefined;
+      // The model's delayed standby finds the history file of every timeline at once.
+      const known = { knownTimeline: Number.MAX_SAFE_INTEGER as TimelineId, upMs: 0 };
       const late = isDelayed
-        ? ({ late: { untilMs: null, replayedAtMs: null, isWaiting: true } } as const)
+        ? ({ late: { untilMs: null, replayedAtMs: null, isWaiting: true, ...known } } as const)
         : {};
       const paused = postgres.isPaused ? ({ isPaused: true } as const) : {};
       const standby = {

@@ -113,24 +113,6 @@ test("no room is made with the WAL that a slot of the running server needs", () 
   expect(postgres.walFrom).toBe(slotFrom);
 });
 
-test("with a supervisor of 0.5.0, a value that is too high is lowered, and one checkpoint is asked for", () => {
-  const { simulation, world, until, written, primary } = writing(5, 1_000_000);
-  const { postgres, keeping } = defined(primary(), "there is a primary");
-  const disk = defined(keeping, "it has a disk");
-  const away = defined(
-    world.hosts.find((host) => host !== primary()),
-    "there is a standby",
-  );
-  disk.canTrim = false;
-  simulation.agree({ kind: "stop-member", memberId: away.id, operationId: world.newOperationId() });
-  until(() => disk.heldRecords > 300);
-  postgres.stalledAt = postgres.wal.length;
-  disk.diskRecords = 420;
-  const from = written();
-  until(() => written() > from + 50);
-  expect([(postgres.raisedRecords ?? 0) < 150, disk.checkpoints]).toEqual([true, 1]);
-});
-
 test("F1 to F10 while members keep WAL for each other", () => {
   for (let seed = 1; seed <= 2 * SEEDS.length; seed += 1) liveWhole(seed, "kept");
 });

@@ -58,12 +58,7 @@ export function keepingLoops(
       })),
     }));
   const releaseHorizon = (slot: string) => port.ask(() => void horizons.delete(slot));
-  // The model removes WAL with each record, and needs no checkpoint for that.
-  const checkpoint = () =>
-    port.ask(() => {
-      keeping.checkpoints += 1;
-    });
-  const server = { keepSettings, checkpoint };
+  const server = { keepSettings };
   const status = () => {
     const own = parts.status();
     return own && statusInBytes(own);

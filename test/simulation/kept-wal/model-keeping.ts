@@ -8,12 +8,8 @@ export const RECORD_BYTES = 2 ** 20;
 export class ModelKeeping {
   readonly #host: Host;
   diskRecords = 1_000_000;
-  /** False: the supervisor is of release 0.5.0. */
-  canTrim = true;
   /** The record from which on a slot needs WAL. Only the running server knows it. */
   slotFrom: number | null = null;
-  /** How many checkpoints the member has asked for to remove WAL. */
-  checkpoints = 0;
   /** Inactive physical slots with a horizon, and where their WAL begins. */
   readonly horizons = new Map<string, number>();
 
@@ -29,10 +25,7 @@ export class ModelKeeping {
   answer(asked: SupervisorRequest, respond: (response: SupervisorResponse) => void): boolean {
     const { postgres } = this.#host;
     if (asked.kind === "keep-wal") postgres.raisedRecords = asked.megabytes;
-    else if (asked.kind === "trim-wal" && !this.canTrim) {
-      respond({ ok: false, code: "unsupported", message: "unknown request" });
-      return true;
-    } else if (asked.kind === "trim-wal") {
+    else if (asked.kind === "trim-wal") {
       const before = Math.floor((asked.beforeLsn ?? 0) / RECORD_BYTES);
       postgres.walFrom = Math.max(postgres.walFrom, Math.min(before, postgres.stalledAt ?? postgres.redo));
     } else if (asked.kind !== "describe-wal-room") return false;
@@ -43,7 +36,7 @@ export class ModelKeeping {
       usedBytes: walBytes,
       walBytes,
       isShared: false,
-      ...(this.canTrim && ({ canTrim: true } as const)),
+      canTrim: true,
     } as const;
     respond({ ok: true, walRoom, look: this.#host.supervisor.look() });
     return true;

@@ -74,6 +74,7 @@ export function storageOf(
     isRemoving: false,
     data: { redoLsn: lsnAt(nowMs), segmentBytes: BYTES },
     steadyMs: nowMs,
+    watchedMs: Number.POSITIVE_INFINITY,
   };
 }
 

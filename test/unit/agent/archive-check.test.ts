@@ -55,7 +55,7 @@ class World {
   archive: ArchiveStatus = { fromWal: wal(1, 1), lastWal: wal(1, 6), completeAt: 7 };
   backups = [backupIn(2), backupIn(5)];
   readonly fetched: { member: string; wal: string }[] = [];
-  readonly oldSupervisors = new Set<string>();
+  readonly failingSupervisors = new Set<string>();
   /** The files in each member's `pg_wal`. */
   readonly held = new Map<string, readonly string[]>();
   readonly offers: string[] = [];
@@ -111,7 +111,7 @@ class World {
           const backups = { directory: "/b", backups: this.backups, running: null, problem: null };
           if (request.kind === "list-backups") this.lists += 1;
           if (request.kind !== "check-wal") return { ok: true, look, backups };
-          if (this.oldSupervisors.has(member)) throw new Error("not a request that this supervisor knows");
+          if (this.failingSupervisors.has(member)) throw new Error("the supervisor does not answer");
           this.fetched.push({ member, wal: request.wal });
           this.#running += 1;
           const isDisturbed = this.mustRunAlone && this.#running > 1;
@@ -138,7 +138,7 @@ class World {
 
   #offer(memberId: MemberId, request: RequestOf<"offer-wal">) {
     const member = NAMES.find((name) => id(name) === memberId) ?? "";
-    if (this.oldSupervisors.has(member)) return { ok: false, error: "no member answers that" };
+    if (this.failingSupervisors.has(member)) return { ok: false, error: "no member answers that" };
     const isReached = request.probes.some((name) => this.files.has(name));
     const value = !this.held.get(member)?.includes(request.wal)
       ? "not-here"
@@ -371,7 +371,7 @@ test("another member, and one that has restarted, go on from the record", async 
 
 test("a file that the archive has lost is archived again by the member that has it", async () => {
   const world = await checkedWorld();
-  world.oldSupervisors.add("m1");
+  world.failingSupervisors.add("m1");
   world.held.set("m3", [wal(1, 2)]);
   world.files.delete(wal(1, 2));
   expect((await world.after(60)).restorable).toEqual(range(2, 7));
@@ -422,9 +422,9 @@ test.each<[ArchiveAttemptResult, string]>([
 
 test("a member whose supervisor cannot check leaves it to the next", async () => {
   const world = new World();
-  world.oldSupervisors.add("m2");
+  world.failingSupervisors.add("m2");
   expect((await world.after(25)).restorable).toEqual(range(2, 7));
-  for (const name of NAMES) world.oldSupervisors.add(name);
+  for (const name of NAMES) world.failingSupervisors.add(name);
   expect((await world.after(80)).restorableNote).toContain(wording("cannot-be-checked-on", "m1, m2, m3"));
 });
 

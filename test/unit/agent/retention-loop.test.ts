@@ -11,7 +11,6 @@ import type { Retention } from "../../../src/cluster/backup/backups-spec.ts";
 import type { HostStorage, RemovalStep } from "../../../src/cluster/backup/expiry.ts";
 import type { Change, ClusterEvent, Command } from "../../../src/cluster/command.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
-import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import type { CallHost } from "../../../src/cluster/host-calls.ts";
 import { refuseIfBackupIsBeingRemoved } from "../../../src/decision/backup/choose-copy.ts";
 import {
@@ -247,9 +246,9 @@ test("without wal-dir backups go, and the WAL that stays is a warning", async ()
   expect([world.recorded, world.codes]).toEqual([[["day-1", null]], ["wal-dir-unset"]]);
 });
 
-function shortened(featureLevel = FEATURE_LEVEL): World {
+function shortened(): World {
   const world = new World();
-  world.state = stateWith({ fullBackups: 3 }, { featureLevel });
+  world.state = stateWith({ fullBackups: 3 });
   world.retain({ fullBackups: 1 });
   return world;
 }
@@ -274,10 +273,9 @@ test("a request ends that day also if its removal has to wait, and a dry run doe
   expect(world.names).toBe("day-3");
 });
 
-test("a longer retention begins no such day, and nothing does below feature level 7", async () => {
-  await using world = shortened(6);
-  expect(world.state.retentionShortenedAtMs).toBeUndefined();
-  world.state = { ...world.state, featureLevel: FEATURE_LEVEL };
+test("a longer retention begins no such day", async () => {
+  await using world = new World();
+  world.state = stateWith({ fullBackups: 1 });
   world.retain({ fullBackups: 2, windowMs: DAY });
   expect(world.state.retentionShortenedAtMs).toBeUndefined();
   world.retain({ fullBackups: 9 });

@@ -31,8 +31,8 @@ const FOUND = {
 };
 
 /** @param looks what each look finds; undefined: it is not thorough. @returns the troubles after each. */
-async function troublesAfter(featureLevel: number, looks: readonly (TablesWithSuperuserCode | undefined)[]) {
-  const { ports } = living({ featureLevel });
+async function troublesAfter(looks: readonly (TablesWithSuperuserCode | undefined)[]) {
+  const { ports } = living();
   const consensus = ports.consensus();
   if (consensus === null) throw new Error("the fixture has one");
   const seen: (readonly SubscriptionProblem[])[] = [];
@@ -65,16 +65,12 @@ async function troublesAfter(featureLevel: number, looks: readonly (TablesWithSu
 }
 
 test("it lasts between thorough looks, and ends with the code", async () => {
-  const seen = await troublesAfter(7, [FOUND, undefined, { here: [], atSource: [] }]);
+  const seen = await troublesAfter([FOUND, undefined, { here: [], atSource: [] }]);
   expect(seen.map(({ length }) => length)).toEqual([2, 2, 0]);
 });
 
-test("members of 0.4.0 are sent none", async () => {
-  expect(await troublesAfter(6, [FOUND])).toEqual([[]]);
-});
-
 test("the status names table, role and way out", async () => {
-  const [subscriptionTroubles = []] = await troublesAfter(7, [FOUND]);
+  const [subscriptionTroubles = []] = await troublesAfter([FOUND]);
   const fake = living();
   fake.local = statusOf(M1, PRIMARY, {
     declared: { revision: null, impossible: 0, drift: 0, pending: 0, subscriptionTroubles },

@@ -153,31 +153,27 @@ test("events that are gone are told, and those that were never chosen are not mi
   expect(accepted[0]?.details).toEqual({ count: 1_100 });
 });
 
-test.each([5, 6])(
-  "at feature level %d a lost majority and its end are told, through a restart",
-  async (featureLevel) => {
-    cluster.state = { ...cluster.state, featureLevel };
-    start("m3");
-    cluster.leader = null;
-    await cluster.pass(5);
-    cluster.leader = "m2";
-    await cluster.pass(5);
-    expect(told()).toEqual([]);
-    failing.add("m3");
-    cluster.leader = null;
-    await cluster.pass(15);
-    await running.get("m3")?.();
-    failing.clear();
-    cluster.leader = "m2";
-    start("m3");
-    await cluster.pass(25);
-    expect(told()).toEqual(["m3 warning.begun", "m3 warning.ended"]);
-    expect(accepted[0]).toMatchObject({
-      severity: "critical",
-      details: { code: "majority-lost", member: "m3" },
-    });
-  },
-);
+test("a lost majority and its end are told, through a restart", async () => {
+  start("m3");
+  cluster.leader = null;
+  await cluster.pass(5);
+  cluster.leader = "m2";
+  await cluster.pass(5);
+  expect(told()).toEqual([]);
+  failing.add("m3");
+  cluster.leader = null;
+  await cluster.pass(15);
+  await running.get("m3")?.();
+  failing.clear();
+  cluster.leader = "m2";
+  start("m3");
+  await cluster.pass(25);
+  expect(told()).toEqual(["m3 warning.begun", "m3 warning.ended"]);
+  expect(accepted[0]).toMatchObject({
+    severity: "critical",
+    details: { code: "majority-lost", member: "m3" },
+  });
+});
 
 test("the keys choose by name and severity, and never the audit trail", () => {
   const event = (name: string, fields = {}): ClusterEvent => ({ name, atMs: 0, fields });

@@ -109,13 +109,6 @@ test("what two leaders propose is one event", () => {
   expect(told()).toEqual(["warning.begun wraparound", "warning.ended wraparound"]);
 });
 
-test("nothing is proposed before the upgrade is finished", async () => {
-  cluster.state = { ...cluster.state, featureLevel: 5 };
-  cluster.report("m3", lowDisks(500, "/a"));
-  await cluster.pass(60);
-  expect(cluster.entries).toBe(0);
-});
-
 test("a receiver is forgotten only when no member can name it", async () => {
   cluster.commit({ kind: "note-delivery", receiverId: "webhook-1", eventId: 0 });
   delete cluster.seen["m3"];

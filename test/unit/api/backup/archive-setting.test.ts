@@ -8,7 +8,6 @@ import {
   directoryArchiveCommands,
   stanzaArchiveCommands,
 } from "../../../../src/cluster/backup/archive-setting.ts";
-import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import type { Parameters } from "../../../../src/cluster/parameters/parameters.ts";
 import { withAbsolutePath } from "../../../../src/postgres/backup/recover-backup.ts";
 import { regex, wording } from "../../../support/wording/wording.ts";
@@ -27,8 +26,8 @@ const SETTINGS = [...Object.keys(IN_WAL), "archive_library"].map((name) => ({
 
 const specWith = (cluster: Parameters) => ({ ...stateOf().spec, postgres: { parameters: { cluster } } });
 
-function having(cluster: Parameters, featureLevel = FEATURE_LEVEL): Fake {
-  const fake = living({ spec: specWith(cluster), featureLevel });
+function having(cluster: Parameters): Fake {
+  const fake = living({ spec: specWith(cluster) });
   fake.hosts["read-settings"] = () =>
     ok({ settings: [WORK_MEM, ...SETTINGS], prefixes: [], fileErrors: [], takenOut: [] });
   fake.hosts["try-archive"] = () => ok({ problem: null });
@@ -161,8 +160,7 @@ describe("is refused", () => {
     expect(await applied(having(IN_WAL), archiving(null), OPERATOR)).toStartWith("403");
   });
 
-  test("while a member may be of an older release, or a host cannot archive there", async () => {
-    expect(await applied(having({}, 6), wal)).toMatch(regex`^409 .*${wording("may-still-run-release")}`);
+  test("while a host cannot archive there", async () => {
     const fake = having({});
     fake.hosts["try-archive"] = () => ok({ problem: "it is read-only" });
     expect(await applied(fake, wal)).toMatch(

@@ -6,7 +6,6 @@ import { err, ok } from "../../../../src/base/result.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { RestoreRequest } from "../../../../src/cluster/backup/restore.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
-import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { findBlockingOperation } from "../../../../src/cluster/history/admit.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { Operation } from "../../../../src/cluster/state.ts";
@@ -41,14 +40,13 @@ const REPORT = {
 } as const;
 
 /** @returns also the questions that change something on a host. */
-function cluster(featureLevel = FEATURE_LEVEL) {
+function cluster() {
   const fake = createFake({ clock: { ...pollingClock(), wallMs: () => NOW_MS } });
   const spec = {
     ...DEFAULT_SPEC,
     postgres: { parameters: { cluster: { restore_command: "KEY=hunter2 fetch %f %p" } } },
   };
   fake.state = stateOf({
-    featureLevel,
     spec: spec as never,
     reign: reignOf({ lineage: { timeline: PRIMARY.timeline, ancestors: [] } }),
   });
@@ -134,12 +132,6 @@ test("of two requests with one key at the same time, one restores (R6)", async (
   expect(fake.state?.operations).toMatchObject([{ status: "running" }]);
 });
 
-test("members of 0.3.0 get no entry that they do not know", async () => {
-  const { fake, asked } = cluster(5);
-  expect((await request(fake, "POST", "/v1/restore", { latest: true, from: "/backup" })).status).toBe(202);
-  expect([asked.length, fake.state?.operations]).toEqual([1, []]);
-});
-
 test("a primary that cannot be asked for its last WAL is no sign that the archive has it (R2)", async () => {
   const { fake, asked } = cluster();
   fake.hosts.prepare = () => err("too many clients");
@@ -201,7 +193,7 @@ test("cancelling a temporary copy needs the scope that closing it needs", async 
 });
 
 test("without a majority no data changes places", async () => {
-  const { fake, asked } = cluster(5);
+  const { fake, asked } = cluster();
   fake.barrier = { kind: "no-leader", reason: "alone" } as never;
   expect((await request(fake, "POST", "/v1/restore/adopt", { member: "m2" })).status).toBe(503);
   expect(asked).toEqual([]);
@@ -234,7 +226,6 @@ test("a backup has succeeded only if it is there, and work that nobody reports f
     decideHostOperationUpdate({
       operation,
       reign: null,
-      featureLevel: FEATURE_LEVEL,
       backups: report,
       restore: null,
       seenForMs: 0,

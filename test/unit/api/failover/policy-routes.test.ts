@@ -99,7 +99,12 @@ describe("PATCH /v1/topology", () => {
     const archive = { parameters: { cluster: { restore_command: "cp /wal/%f %p" } } };
     const fake = living({ spec: { ...DEFAULT_SPEC, postgres: archive } });
     const replayUpTo = (time: string) => {
-      const late = { untilMs: null, replayedAtMs: Date.parse(time) };
+      const late = {
+        untilMs: null,
+        replayedAtMs: Date.parse(time),
+        knownTimeline: standby().timeline,
+        upMs: 0,
+      };
       fake.observations.set(M3, observed(statusOf(M3, standby({ late }))));
     };
     const delays = (until: string) => ({ delays: { m3: { ms: 3_600_000, until } } });

@@ -8,7 +8,6 @@ import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { Api } from "../../../../src/api/server/create-api.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { ProposeResult } from "../../../../src/cluster/consensus.ts";
-import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { ADMIN, checkedApi, createFake, type Fake, OPERATOR, SECRET, stateOf, VIEWER } from "../fixture.ts";
 
 interface Ask {
@@ -23,12 +22,11 @@ class Living {
   readonly fake: Fake;
   readonly api: Api;
 
-  constructor(featureLevel = FEATURE_LEVEL) {
+  constructor() {
     const { clock } = createFake().ports;
     this.fake = createFake({ clock: { ...clock, wallMs: () => this.nowMs, nowMs: () => this.nowMs } });
     const { tokens } = stateOf();
     this.fake.state = stateOf({
-      featureLevel,
       tokens: tokens.map((token) => (token.id === "operator-1" ? { ...token, name: "ann" } : token)),
     });
     const seen = new Map<string, ProposeResult>();

@@ -11,7 +11,7 @@ const cohort = { epoch: 1, standbys: "m2, m3", k: 1, isLeased: false };
 const scheduled = { from: "m1", to: null, dueAtMs: 9, operation: "s", by: "ann" };
 
 describe("a code in the cluster state", () => {
-  test("is shown as a sentence, with the fields of older releases", () => {
+  test("is shown as a sentence, with readable fields", () => {
     expect(describeEvent({ ...AT, name: "cohort.changed", fields: { ...cohort, by: "leader" } })).toEqual({
       id: 7,
       name: "cohort.changed",
@@ -28,7 +28,7 @@ describe("a code in the cluster state", () => {
     );
   });
 
-  test("is shown unchanged if an older release wrote a sentence", () => {
+  test("is shown unchanged if it was stored as a sentence", () => {
     const stored = { ...AT, name: "cohort.changed", message: "as it was", fields: { cohort: "none" } };
     expect(describeEvent(stored)).toMatchObject({ message: "as it was", fields: { cohort: "none" } });
     expect(operationLineText({ atMs: 0, message: "as it was" })).toBe("as it was");

@@ -38,11 +38,3 @@ test.each<object>([
 test("access does not change how the sessions of a database read SQL", async () => {
   expect(await (await subscribed()).patch({ settings: { standard_conforming_strings: false } })).toBe(403);
 });
-
-test("a row filter of several lines waits for the end of an upgrade from 0.3.0", async () => {
-  const put = async (where: string) => {
-    const body = { publications: { p: { tables: { s: { t: { where } } } } } };
-    return (await request(living({ featureLevel: 5 }), "PUT", PATH, body)).status;
-  };
-  expect([await put("a AND b"), await put("a\nAND b")]).toEqual([200, 422]);
-});

@@ -128,19 +128,16 @@ describe("/v1/replication/slots", () => {
     expect(warnings.find(({ code }) => code === "member-far-behind")?.text.slice(0, text?.length)).toBe(text);
   });
 
-  test.each([
-    [7, { memberSlots: false }, false],
-    [6, undefined, undefined],
-  ])("at feature level %d, no slots for members are stored as %j", async (featureLevel, stored, keepsWal) => {
+  test("no slots for members are stored as false, and then no WAL is retained", async () => {
     const fake = living();
-    fake.state = fake.state && { ...fake.state, featureLevel };
+    const stored = { memberSlots: false };
     await request(fake, "PATCH", "/v1/topology", { memberSlots: false });
     expect(fake.state?.spec.replication).toEqual(stored);
     const { spec } = await read<SpecDocument>(await request(fake, "GET", "/v1/spec"));
     await request(fake, "PUT", "/v1/spec", { replication: { ...spec.replication, memberSlots: false } });
     expect(fake.state?.spec.replication).toEqual(stored);
     const topology = await read<{ keepsWal?: boolean }>(await request(fake, "GET", "/v1/topology"));
-    expect(topology.keepsWal).toBe(keepsWal);
+    expect(topology.keepsWal).toBe(false);
   });
 
   test("refuses what cannot be", async () => {
@@ -154,7 +151,6 @@ describe("/v1/replication/slots", () => {
       expect((await read<ProblemDocument>(answer)).detail).toContain(wording("are-those-of-members"));
     expect(await problem(fake, "DELETE", "/backup")).toEqual([404, "slot-unknown"]);
     expect(await problem(fake, "PUT", "/backup", VIEWER)).toEqual([403, "scope-insufficient"]);
-    expect(await problem(living({ featureLevel: 4 }), "PUT", "/backup")).toEqual([409, "feature-level-low"]);
     const many = Array.from({ length: 50 }, (_, at) => `s${at}`);
     expect((await request(fake, "PUT", "/v1/spec", { replication: { slots: many } })).status).toBe(200);
     expect(await problem(fake, "PUT", "/backup")).toEqual([409, "too-many-slots"]);

@@ -7,9 +7,7 @@ import type {
   SearchOrCopyQuestion,
   SearchOrCopyReport,
 } from "../../../../src/cluster/backup/search-or-copy.ts";
-import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
-import { unknownKindMessage } from "../../../../src/supervisor/socket/protocol.ts";
 import {
   ADMIN,
   applyCommands,
@@ -34,22 +32,17 @@ const CHANGE: FoundChange = {
 let member: FakeMember;
 let asked: (SearchOrCopyQuestion & { readonly memberId: string })[];
 
-function setLevel(featureLevel: number): void {
-  member.fake.state = stateOf({
-    featureLevel,
+beforeEach(async () => {
+  member = await startFakeMember();
+  const { fake } = member;
+  Object.assign(fake.ports.clock, { wallMs: () => NOW_MS });
+  fake.state = stateOf({
     spec: {
       ...DEFAULT_SPEC,
       postgres: { parameters: { cluster: { restore_command: "KEY=hunter2 fetch %f %p" } } },
     },
     reign: reignOf({ lineage: { timeline: PRIMARY.timeline, ancestors: [] } }),
   });
-}
-
-beforeEach(async () => {
-  member = await startFakeMember();
-  const { fake } = member;
-  Object.assign(fake.ports.clock, { wallMs: () => NOW_MS });
-  setLevel(FEATURE_LEVEL);
   applyCommands(fake);
   asked = [];
   const reports = new Map<string, SearchOrCopyReport>();
@@ -134,14 +127,8 @@ test.each([
   expect([asked, member.fake.state?.operations]).toEqual([[], []]);
 });
 
-test.each([5, 7])("nothing begins at the feature level %d", async (level) => {
-  setLevel(level);
-  for (const words of [FIND, OPEN]) expect((await member.guacamole(words)).code).not.toBe(0);
-  expect([asked, member.fake.state?.operations]).toEqual([[], []]);
-});
-
-test("the refusal of an older supervisor is passed on, and ends the operation", async () => {
-  const why = unknownKindMessage("begin-look-back");
+test("the refusal of a supervisor is passed on, and ends the operation", async () => {
+  const why = "it is busy";
   member.fake.hosts["look-back"] = () => err(why);
   expect(await member.guacamole(OPEN)).toMatchObject({ code: 3, err: expect.stringContaining(why) });
   expect(member.fake.state?.operations).toMatchObject([{ kind: "restore-open", status: "failed" }]);

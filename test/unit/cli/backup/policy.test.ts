@@ -1,16 +1,12 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { ok } from "../../../../src/base/result.ts";
 import type { StanzaStatus } from "../../../../src/cluster/backup/backup-tool.ts";
-import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { regex, wording, wordingLike } from "../../../support/wording/wording.ts";
 import { applyCommands, M1, observed, PRIMARY, statusOf, WORK_MEM } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
 let removals = 0;
-const atLevel = (featureLevel: number) => {
-  member.fake.state = { ...(member.fake.state as ClusterState), featureLevel };
-};
 beforeEach(async () => {
   member = await startFakeMember();
   applyCommands(member.fake);
@@ -116,12 +112,6 @@ test.each<[Omit<StanzaStatus, "name">, unknown[]]>([
   const { code, out, err } = await set("--archive-stanza", "orders", "--output", "json");
   expect({ code, err }).toEqual({ code: 0, err: "" });
   expect(JSON.parse(out)).toMatchObject({ policy: { archive: { stanza: "orders" } }, notices });
-});
-
-test("nothing is set before every member knows schedules", async () => {
-  atLevel(5);
-  expect((await set("--full", "@daily")).err).toContain(wording("upgrade-every-member"));
-  expect(stored()).toBeUndefined();
 });
 
 test("a retention whose loss was shown is carried out at once, and no other setting asks for a removal", async () => {

@@ -130,13 +130,6 @@ test("a dry run says it, and an answer without notices says it in a header", asy
   expect(removed.headers.get("x-notice")).toContain("backups.publicKeys");
 });
 
-test("below feature level 7 it is said and asked, and nothing new is written", async () => {
-  begin(ON, BACKUPS, { featureLevel: 6 });
-  const ran = await onTerminal(["backup", "set", "--full", "off"], "yes");
-  expect(ran).toMatchObject({ code: 0, said: expect.stringContaining(wording("announce-ends-this-ends")) });
-  expect(fake.commands.map(({ change }) => change.kind)).toEqual(["change-spec"]);
-});
-
 test.each<[Parameters, BackupsSpec, string | null]>([
   [{}, { retention: { windowMs: 60_000 } }, wording("primary-archives-no-wal")],
   [

@@ -157,12 +157,9 @@ describe.skipIf(Bun.which("promtool") === null)(
       expectFiring([{}, { id: "b", all: { guacamole_cluster_writable: 0 } }], ["NotWritable"]);
     });
 
-    test("dead hosts are no dead cluster if it answers under a new id, or from an earlier release", () => {
+    test("dead hosts are no dead cluster if it answers under a new id", () => {
       expectFiring([DEAD, { id: "recovered", job: "a" }], []);
       expectFiring([DEAD, { id: "b" }], ["NoMemberAnswers"]);
-      const earlier = { series: 'up{job="guacamole-a",instance="m4"}', values: "1x20" };
-      const none = { expr: "ALERTS", eval_time: "10m", exp_samples: [] };
-      promtool({ input_series: [...seriesOf(DEAD), earlier], promql_expr_test: [none] });
     });
 
     test("hosts that are dead for days stay an alert", () => {

@@ -88,12 +88,6 @@ test("on a terminal a publication that stops writes is set only after a yes", as
     expect.stringContaining('ALTER TABLE "public"."a ""b" REPLICA IDENTITY USING INDEX "K";'),
   ]);
   expect((await set("", "--dry-run")).code).toBe(0);
-  // A member of 0.3.0 would make the change.
-  const { state } = member.fake;
-  member.fake.state = state && { ...state, featureLevel: 5 };
-  expect((await set("", "--dry-run")).code).toBe(3);
-  expect(sales()?.publications).not.toHaveProperty("all");
-  member.fake.state = state;
   expect(sales()?.publications).not.toHaveProperty("all");
   expect([(await set("y")).code, (await set("", "--yes")).code, asked.length]).toEqual([0, 0, 2]);
   member.fake.hosts["foresee-publications"] = () => err("it is busy");

@@ -36,7 +36,7 @@ test.each([
   ["1 contents", "day-4 damaged", ""],
   ["1, 1 contents", "day-1 sound", "1"],
   ["1, 3 contents, 4", "day-4 sound", "124"],
-  // As release 0.4.0 has stored them.
+  // Faults may have been stored without evidence.
   ["4 files?", "day-3 sound", "1234"],
   ["4 wal?", "day-4 sound", "1234"],
   ["1 contents?", "day-4 suspected", "1234"],

@@ -96,8 +96,3 @@ test("the record stays through other changes, until it is confirmed or the prote
   const early = after(protectedState, { kind: "confirm", subjects: ["archive"] });
   expect(changed(early, specOf({})).unconfirmed).toEqual(defined(bare.unconfirmed, "it is recorded"));
 });
-
-test("below feature level 7 the state has no record", () => {
-  const state = stateOf({ featureLevel: 6, spec: specOf({ cluster: ON }) });
-  expect(changed(state, specOf({}))).not.toHaveProperty("unconfirmed");
-});

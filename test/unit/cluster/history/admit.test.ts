@@ -217,14 +217,6 @@ describe("fifty newer operations", () => {
     const state = served(...paused);
     expect([runningIn(state), state.operations.length]).toEqual([["op-ca", FIRST], 50]);
   });
-
-  test("push them off at level 6; the next level drops the restart, and lists the replacement of the CA again", () => {
-    expect(runningIn(stateAfter(apply, [...SERVING, ...paused]))).toEqual([]);
-    const raised = stateAfter(apply, [...SERVING, ...paused, RAISED]);
-    expect([runningIn(raised), raised.restart]).toEqual([["op-ca"], null]);
-    expect(answerTo(raised, "stop", 2)).toEqual({ ok: true });
-    expect(answerTo(raised, "authority-change", 1)).toMatchObject({ holder: { id: "op-ca" } });
-  });
 });
 
 test("files that an upgrade has given a new id are no new copy", () => {

@@ -102,16 +102,6 @@ describe("the audit trail", () => {
     expect(changed(named, named.toReversed())).toEqual(["spec.rules e o"]);
   });
 
-  test("is cut below feature level 10, as earlier releases cut it", () => {
-    const extra = Object.fromEntries(Array.from({ length: 50 }, (_, at) => [`k${at}`, "x".repeat(1_000)]));
-    const before = { ...STATE, featureLevel: 9, spec: { ...DEFAULT_SPEC, extra: {} } };
-    const spec = { ...DEFAULT_SPEC, extra };
-    const entry = entryOf({ kind: "change-spec", generation: STATE.generation, spec }, before);
-    expect(entry.values).toHaveLength(20);
-    expect(entry.untold).toBe(31);
-    expect(JSON.stringify(entry).length).toBeLessThan(20_000);
-  });
-
   test("treats a member's name as a name, whatever it is", () => {
     for (const name of ["constructor", "valueof", "__proto__"]) {
       const state = { ...STATE, members: [...STATE.members, member(name, { data: "none" })] };
@@ -173,25 +163,32 @@ describe.each([
     };
   };
   const [short, long] = [specWith('KEY="hush" push'), specWith(`KEY=hush ${'"hush'.repeat(100)}`)];
-  const valuesAt = (featureLevel: number) =>
+  const storedValues = () =>
     [
       [DEFAULT_SPEC, short],
       [short, long],
       [long, DEFAULT_SPEC],
     ].flatMap(([before = DEFAULT_SPEC, spec = DEFAULT_SPEC]) => {
-      const state = { ...STATE, featureLevel, spec: before };
+      const state = { ...STATE, spec: before };
       return entryOf({ kind: "change-spec", generation: state.generation, spec }, state).values;
     });
 
-  test("is not stored from feature level 6 on", () => {
-    const stored = JSON.stringify(valuesAt(6));
+  test("is not stored", () => {
+    const stored = JSON.stringify(storedValues());
     expect(stored).toContain(name);
     expect(stored).not.toContain("hush");
   });
 
-  test("is stored below it as release 0.3.0 does, and masked when it is read", () => {
-    expect(JSON.stringify(valuesAt(5))).toContain("hush");
-    const read = JSON.stringify(valuesAt(5).map((value) => maskAudited(value, defaultHidingRule({}))));
+  test("is masked when it is read, if it was stored", () => {
+    const json = (value: unknown) => JSON.stringify(value);
+    const stored = [
+      { path: "spec.postgres", before: null, after: json(short.postgres) },
+      { path: "spec.declared", before: json(short.declared), after: `${json(long.declared).slice(0, 300)}…` },
+      { path: `spec.postgres.parameters.members.m2.${name}`, before: json("hush"), after: null },
+      { path: `spec.declared.roles.app.settings.${name}`, before: json("hush"), after: null },
+      { path: `spec.declared.roles.app.databaseSettings.shop.${name}`, before: null, after: json("hush") },
+    ];
+    const read = json(stored.map((value) => maskAudited(value, defaultHidingRule({}))));
     expect(read).toContain("1MB");
     expect(read).not.toContain("hush");
   });

@@ -25,8 +25,8 @@ function declared(state: ClusterState, changes: DeclaredChanges): ClusterState {
 const reports = (b: typeof SPEC | null) => ({ databases: { reports: { subscriptions: { a: SPEC, b } } } });
 
 /** After an operator has accepted the data of m2, and it is appointed. */
-function adopted(featureLevel: number, restored: { readonly isRestored?: true }): ClusterState {
-  const state = declared(clusterState({ featureLevel }), reports(SPEC));
+function adopted(restored: { readonly isRestored?: true }): ClusterState {
+  const state = declared(clusterState(), reports(SPEC));
   const { reign } = state;
   if (reign?.appointedAt == null) throw new Error("the fixture has a primary");
   const { epoch, cohort, timelines, appointedAt: position } = reign;
@@ -44,15 +44,15 @@ function adopted(featureLevel: number, restored: { readonly isRestored?: true })
   });
 }
 
-test("a restore pauses the declared subscriptions, and another accepted loss does not", () => {
-  const { restorePause, reign } = adopted(6, { isRestored: true });
+test("a restore pauses the declared subscriptions, and so does another accepted loss", () => {
+  const { restorePause, reign } = adopted({ isRestored: true });
   expect(restorePause?.declared).toEqual([A, B]);
   expect(restorePause?.epoch).toBe(reign?.epoch);
-  expect(adopted(6, {})).not.toHaveProperty("restorePause");
+  expect(adopted({}).restorePause).toMatchObject({ reason: "accepted-loss", declared: [A, B] });
 });
 
 test("a pause ends when the subscription is resumed or dropped, and by no other change", () => {
-  const state = adopted(6, { isRestored: true });
+  const state = adopted({ isRestored: true });
   const held = (of: ClusterState) => subscriptionsToKeepPaused(of.restorePause, [A, B]);
   expect(held(declared(state, reports({ ...SPEC, publications: ["more"] })))).toEqual([A, B]);
   expect(held(declared(state, { resumes: A }))).toEqual([B]);
@@ -61,9 +61,6 @@ test("a pause ends when the subscription is resumed or dropped, and by no other 
   expect(held(after(state, { kind: "change-spec", generation: state.generation, spec }))).toEqual([]);
 });
 
-test("below feature level 6 the state says nothing of it, and the marks in the data decide", () => {
-  const state = adopted(5, { isRestored: true });
-  expect(state).not.toHaveProperty("restorePause");
-  expect(subscriptionsToKeepPaused(state.restorePause, [B])).toEqual([B]);
-  expect(() => declared(state, { resumes: A })).toThrow("feature-level-low");
+test("in a state that was stored without the pause, the marks in the data decide", () => {
+  expect(subscriptionsToKeepPaused(undefined, [B])).toEqual([B]);
 });

@@ -26,13 +26,10 @@ test("the slots are named at a restore or an accepted loss, and at an async fail
     });
 });
 
-test("not where nothing is lost, nor below feature level 6", () => {
+test("not where nothing is lost", () => {
   expect(slotsBeforeLossAtPromotion(stateWith({}), id("m2"), false)).toEqual({});
   expect(slotsBeforeLossAtPromotion(stateWith(leased), id("m2"), true)).toEqual({});
   expect(slotsBeforeLossAtPromotion(stateWith(leased), id("m1"), false)).toEqual({});
-  expect(slotsBeforeLossAtPromotion(stateWith({ ...accepted, featureLevel: 5 }), id("m2"), false)).toEqual(
-    {},
-  );
 });
 
 test("a slot stays named until it is removed", () => {

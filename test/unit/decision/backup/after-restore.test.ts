@@ -3,7 +3,6 @@
 import { describe, expect, test } from "bun:test";
 import { highestTimeline, timelinesToSkip } from "../../../../src/cluster/backup/histories.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
-import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { ONLY_COPY_PHASE } from "../../../../src/cluster/history/operation-table.ts";
 import type { Member } from "../../../../src/cluster/member.ts";
 import type { EpochState } from "../../../../src/cluster/safety/epoch-state.ts";
@@ -53,8 +52,8 @@ function accept(name: string, of: number, on: number): Extract<Change, { kind: "
 }
 
 /** m3 has left the cohort, and is appointed with restored data on timeline 9. */
-function restored(featureLevel = FEATURE_LEVEL): ClusterState {
-  const before = clusterState({ featureLevel, reign: reign({ cohort: cohort(1, "m2") }) });
+function restored(): ClusterState {
+  const before = clusterState({ reign: reign({ cohort: cohort(1, "m2") }) });
   return changed(before, { ...accept("m3", 1, 9), isRestored: true }, appoint("m3", 1, 9, 2));
 }
 
@@ -153,11 +152,8 @@ describe("timeline numbers (F19)", () => {
     expect(reignOf(next).takenTimeline).toBe(timeline(taken));
   });
 
-  test.each([
-    [7, 10],
-    [6, 2],
-  ])("outlast a recovery of the group, at level %d", (featureLevel, highest) => {
-    const state = restored(featureLevel);
+  test("outlast a recovery of the group", () => {
+    const state = restored();
     const { clusterId } = state;
     const recovery: Change = {
       kind: "recover-group",
@@ -166,11 +162,6 @@ describe("timeline numbers (F19)", () => {
       makePrimary: true,
       epoch: epoch(5_000),
     };
-    expect(highestTimeline(changed(state, recovery))).toBe(timeline(highest));
-  });
-
-  test("and the point of a restore are not recorded below level 7", () => {
-    const next = reignOf(changed(restored(6), fence(2), appoint("m2", 2, 1, 1)));
-    expect([next.takenTimeline, next.tookOverAt]).toEqual([undefined, undefined]);
+    expect(highestTimeline(changed(state, recovery))).toBe(timeline(10));
   });
 });

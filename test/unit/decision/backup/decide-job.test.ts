@@ -12,7 +12,6 @@ import { type ArchiveCheckStatus, restoreCommandHashOf } from "../../../../src/c
 import type { Job, RestoreTestResult } from "../../../../src/cluster/backup/job-records.ts";
 import { withJobsRecorded } from "../../../../src/cluster/backup/record-jobs.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
-import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import type { StandbyClusterState } from "../../../../src/cluster/site/standby-cluster.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
@@ -359,10 +358,9 @@ test("several causes at once begin one backup each, and then failures are waited
   expect(story.end("failed").iterate(1)).toBe("not-due");
 });
 
-function archiving(backups: BackupsSpec, featureLevel = FEATURE_LEVEL): Story {
+function archiving(backups: BackupsSpec): Story {
   const cluster = { archive_mode: "on", ...stanzaArchiveCommands("orders", DEFAULT_PGBACKREST_INVOCATION) };
   return new Story(backups, {
-    featureLevel,
     spec: { ...clusterState().spec, postgres: { parameters: { cluster } } },
   });
 }
@@ -378,10 +376,11 @@ test("the first backup is rehearsed at once, and later ones by the schedule", ()
   expect([story.iterate(DAY), story.end().iterate(0, "rehearsal")]).toEqual(["schedule full", "not-due"]);
 });
 
-test("a cluster that had backups under an earlier release gets no rehearsal unasked", () => {
-  const story = archiving(DAILY, 6);
-  expect([story.iterate(), story.end().iterate(0, "rehearsal")]).toEqual(["first full", "not-due"]);
-  story.state = { ...story.state, featureLevel: FEATURE_LEVEL };
+test("a cluster that was stored with an untested backup gets no rehearsal unasked", () => {
+  const story = archiving(DAILY);
+  expect(story.iterate()).toBe("first full");
+  const { rehearsal: _, ...jobs } = story.end().state.jobs ?? {};
+  story.state = { ...story.state, jobs };
   expect([story.iterate(DAY), story.end().iterate(0, "rehearsal")]).toEqual(["schedule full", "not-due"]);
 });
 
@@ -425,9 +424,9 @@ test("where that backup fails, another one that leads to the present will do", (
   expect(story.iterate(DAY)).toBe("not-due");
 });
 
-test("but not without a place for backups, without an archive, or at level 6", () => {
+test("but not without a place for backups, or without an archive", () => {
   const placeless = archiving({ timeZone: "UTC" });
   placeless.more = { backupTool: "none" };
-  const others = [new Story({ timeZone: "UTC" }), archiving({ timeZone: "UTC" }, 6)];
-  for (const story of [placeless, ...others]) expect(story.promote().iterate()).toBe("not-due");
+  for (const story of [placeless, new Story({ timeZone: "UTC" })])
+    expect(story.promote().iterate()).toBe("not-due");
 });

@@ -1,4 +1,6 @@
 import { expect, test } from "bun:test";
+import { hashJson } from "../../../../src/base/json-hash.ts";
+import { archiveCommandOf } from "../../../../src/cluster/backup/apply-stanza.ts";
 import {
   backupToolInUse,
   DEFAULT_PGBACKREST_INVOCATION,
@@ -58,22 +60,21 @@ test("one that has existed is not begun again", () => {
     "missing",
     "stanza-create",
   ]);
-  expect(decide({ ...NEW, featureLevel: 6 }, [null])).toBe("missing");
 });
 
-test("nor is one that an earlier release has archived to, until the command changes", () => {
+test("nor is one that the cluster archived to before it recorded stanzas, until the command changes", () => {
   const archiving = (state: ClusterState, stanza: string) => {
     const cluster = stanzaArchiveCommands(stanza, DEFAULT_PGBACKREST_INVOCATION);
     return { ...state, spec: { ...state.spec, postgres: { parameters: { cluster } } } };
   };
-  const before = archiving({ ...NEW, featureLevel: 6 }, "east");
-  const raised = stateAfter(before, commandOf({ kind: "raise-feature-level", level: 7 }));
-  expect([decide(raised, [null]), decide(raised, ["18"])]).toEqual(["missing", "note"]);
-  expect(decide(archiving(raised, "west"), [null])).toBe("stanza-create");
+  const before = archiving(NEW, "east");
+  const migrated = { ...before, jobs: { backup: { inheritedArchive: hashJson(archiveCommandOf(before)) } } };
+  expect([decide(migrated, [null]), decide(migrated, ["18"])]).toEqual(["missing", "note"]);
+  expect(decide(archiving(migrated, "west"), [null])).toBe("stanza-create");
 });
 
 test("only this cluster's earlier data is upgraded", () => {
-  expect(decide({ ...NEW, featureLevel: 6, formerSystems: ["17"] }, ["17"])).toBe("stanza-upgrade");
+  expect(decide({ ...NEW, formerSystems: ["17"] }, ["17"])).toBe("stanza-upgrade");
   const copiedAnew = { ...SEEN, systemIdentifier: "19" };
   expect([decide(copiedAnew, ["18"]), decide(copiedAnew, ["18"], false)]).toEqual(["stanza-upgrade", "wait"]);
   expect([decide(NEW, ["17"]), decide(NEW, [null, "17"]), decide(copiedAnew, ["18", "17"])]).toEqual([

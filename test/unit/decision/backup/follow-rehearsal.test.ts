@@ -1,6 +1,5 @@
 /** A rehearsal counts only if its restore point is part of the cluster's history. */
 import { expect, test } from "bun:test";
-import { FEATURE_LEVEL, isUnderstoodByAll } from "../../../../src/cluster/feature-level.ts";
 import type { Operation } from "../../../../src/cluster/state.ts";
 import { decideHostOperationUpdate } from "../../../../src/decision/backup/follow-host-operation.ts";
 import { id, lsn, reign, timeline } from "../../../support/situation.ts";
@@ -20,7 +19,6 @@ test.each([
   const step = decideHostOperationUpdate({
     operation,
     reign: present,
-    featureLevel: FEATURE_LEVEL,
     backups: null,
     restore: null,
     rehearsal: {
@@ -37,28 +35,19 @@ test.each([
   expect(step).toMatchObject({ kind: "finish-operation", status });
 });
 
-test.each([
-  [7, { isProven: true }, { isProven: true }],
-  [6, { isProven: true }, {}],
-  [7, {}, {}],
-] as const)(
-  "at feature level %d a supervisor's fault with %j is recorded with %j",
-  (featureLevel, said, kept) => {
-    const found = { backup: "b", backupAtMs: 1, fault: "files" } as const;
-    const point = { timeline: timeline(1), lsn: lsn(1) };
-    const step = decideHostOperationUpdate({
-      ...{
-        operation,
-        reign: reign(),
-        featureLevel,
-        backups: null,
-        restore: null,
-        seenForMs: 0,
-        silentForMs: 0,
-      },
-      rehearsal: { operationId: "op", point, phase: "failed", message: "damaged", ...found, ...said },
-    });
-    expect(step).toHaveProperty("rehearsed", { ...found, ...kept });
-    expect(step !== null && isUnderstoodByAll({ featureLevel }, step)).toBe(true);
-  },
-);
+test.each([{ isProven: true }, {}] as const)("a supervisor's fault with %j is recorded so", (said) => {
+  const found = { backup: "b", backupAtMs: 1, fault: "files" } as const;
+  const point = { timeline: timeline(1), lsn: lsn(1) };
+  const step = decideHostOperationUpdate({
+    ...{
+      operation,
+      reign: reign(),
+      backups: null,
+      restore: null,
+      seenForMs: 0,
+      silentForMs: 0,
+    },
+    rehearsal: { operationId: "op", point, phase: "failed", message: "damaged", ...found, ...said },
+  });
+  expect(step).toHaveProperty("rehearsed", { ...found, ...said });
+});

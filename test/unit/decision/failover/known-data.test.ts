@@ -312,7 +312,7 @@ describe("the gate", () => {
   test("lets a delayed standby replay to its end during a failover, once an operator has ended its delay", () => {
     const postgres = pledgedStandby(95, {
       isReplayingOwnWal: true,
-      late: { untilMs: null, replayedAtMs: null },
+      late: { untilMs: null, replayedAtMs: null, knownTimeline: timeline(2), upMs: 0 },
     });
     expect(plan(noting({}, { reign: FENCED }), { postgres }).reason).toBe("restarting");
     expect(plan(noting({}, { reign: FENCED }), { postgres, settingsHash: "" }).reason).toBe(

@@ -16,6 +16,7 @@ import {
   reign,
   type Seen,
   standby,
+  timeline,
 } from "../../../support/situation.ts";
 
 const CUT = { walReceiver: null } as const;
@@ -68,7 +69,7 @@ test("it stays while commits go on, while it streams, and where it could never a
 });
 
 test("the pause at a chosen moment is never ended: that would promote the server", () => {
-  const late = { untilMs: 1_000, replayedAtMs: 900 };
+  const late = { untilMs: 1_000, replayedAtMs: 900, knownTimeline: timeline(2), upMs: 0 };
   expect(say(viewOf("m2", { ...PAUSED, late }, {}))).not.toContain("free-replay");
 });
 

@@ -166,18 +166,6 @@ test("a backup gets one try until the member streams, and a cancelled one does n
   expect(watch.seen(false).backupCloneProblem).toContain(wording("has-not-streamed"));
 });
 
-test("an older supervisor, which would ignore the backup, is not given one", async () => {
-  const watch = new BackupCloneWatch(() => 0);
-  const answer = { ok: true, look: {}, backups: listed(backup("b", 1, 40)).backups.report };
-  const backupTool = { kind: "pg_basebackup", directory: "/backups", walDirectory: null };
-  const local = {
-    toolInUse: () => backupTool,
-    supervisor: { request: async () => answer },
-  } as unknown as LocalPostgres;
-  await watch.perform({ kind: "list-backups" }, local, async () => {});
-  expect(cloneOf(viewOf(watch.seen(false))).whyNoBackup).toContain(wording("this-host-supervisor"));
-});
-
 const serving = (...streaming: readonly string[]) => ({
   primary: observation("m1", { postgres: primary(1, streaming) }),
 });

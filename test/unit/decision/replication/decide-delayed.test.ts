@@ -34,7 +34,11 @@ const FETCH = "cp /wal/%f %p";
 const FAILOVER_AT_MS = 400;
 
 const late = (extra: Partial<DelayedStatus> = {}, others: Partial<StandbyStatus> = {}): StandbyStatus =>
-  standby({ walReceiver: null, late: { untilMs: null, replayedAtMs: 300, ...extra }, ...others });
+  standby({
+    walReceiver: null,
+    late: { untilMs: null, replayedAtMs: 300, knownTimeline: timeline(2), upMs: 0, ...extra },
+    ...others,
+  });
 
 const stopped = (on: number): PostgresStatus => ({
   kind: "stopped",
@@ -79,7 +83,7 @@ function told(postgres: StandbyStatus, delay: Delay | null): string | null {
 }
 
 const PAST = wording("it-is-past-chosen-moment");
-const THERE = { untilMs: 501, replayedAtMs: 501 };
+const THERE = { untilMs: 501, replayedAtMs: 501, knownTimeline: timeline(2), upMs: 0 };
 
 test.each<readonly [string, StandbyStatus, Delay | null, string | null]>([
   ["replays at once", standby(), null, null],

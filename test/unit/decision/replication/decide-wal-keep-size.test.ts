@@ -190,10 +190,9 @@ describe("a member needs WAL", () => {
     expect(seen([...lost, { end: 900, from: 100, m2: { ...at(10), work: CLONE } }]).behind).toBe(800);
   });
 
-  test("not with --member-slots no, nor below feature level 7", () => {
+  test("not with --member-slots no", () => {
     const spec = { ...clusterState().spec, replication: { memberSlots: false } };
-    for (const extra of [{ spec }, { featureLevel: 6 }])
-      expect(seen([{ end: 900, m2: at(0) }], {}, extra)).toEqual({ behind: null, needed: 0 });
+    expect(seen([{ end: 900, m2: at(0) }], {}, { spec })).toEqual({ behind: null, needed: 0 });
   });
 });
 
@@ -228,7 +227,6 @@ describe("wal_keep_size", () => {
     readonly wal?: number;
     readonly other?: number;
     readonly room?: Partial<WalDiskSpace>;
-    readonly isOldSupervisor?: boolean;
     readonly nowMs?: number;
   }
 
@@ -246,7 +244,7 @@ describe("wal_keep_size", () => {
       usedBytes: (wal + other) * MB,
       walBytes: wal * MB,
       isShared: false,
-      ...(given.isOldSupervisor === true ? {} : { canTrim: true }),
+      canTrim: true,
       ...given.room,
     };
     const distance: MemberLag = {
@@ -285,7 +283,7 @@ describe("wal_keep_size", () => {
     }
   });
 
-  test("is cut at once if release 0.5.0 has left more than that", () => {
+  test("is cut at once if it is higher than that", () => {
     expect(decide({ raised: 748, disk: 1_024, wal: 800 })).toEqual({ raised: null, trimTo: 512 });
   });
 
@@ -312,10 +310,5 @@ describe("wal_keep_size", () => {
     expect(decide({ ...low, isAwaited: true })).toEqual({ raised: 4_096, trimTo: null });
     const far = { ...low, lacks: 3_000, isAwaited: true };
     expect(decide(far).raised).toBe(4_168);
-  });
-
-  test("is taken out on a full disk, where a supervisor of 0.5.0 could write no other value", () => {
-    const full = { lacks: 9_000, raised: 4_096, disk: 10_000, wal: 10_000 };
-    expect(decide({ ...full, isOldSupervisor: true }).raised).toBeNull();
   });
 });

@@ -12,6 +12,7 @@ import {
   primary,
   reign,
   standby,
+  timeline,
 } from "../../../support/situation.ts";
 
 const limits = Object.fromEntries(
@@ -44,11 +45,12 @@ test("a standby that is paused for a limit is restarted, unless another one is r
 });
 
 test("a delayed standby is left alone", () => {
-  expect(decide({}, { late: { untilMs: null, replayedAtMs: null } })).toBeNull();
+  expect(
+    decide({}, { late: { untilMs: null, replayedAtMs: null, knownTimeline: timeline(2), upMs: 0 } }),
+  ).toBeNull();
 });
 
-test("nothing is restarted while a host is in maintenance, or members of an earlier release may run", () => {
+test("nothing is restarted while a host is in maintenance", () => {
   const away = member("m4", { stopped: { by: "ann", atMs: 0, isHostAway: true } });
   expect(decide({ members: [...clusterState().members, away] })).toBe("m4 is in maintenance");
-  expect(decide({ featureLevel: 8 })).toBeNull();
 });

@@ -503,16 +503,16 @@ test("what a standby has received is noted only once it has replayed the doubted
   expect([100, 150].map(notedAt)).toEqual([undefined, lsn(200)]);
 });
 
-test("a promotion that ends before the position of its appointment is a possible loss, from level 8 on", () => {
-  const lossAfter = (beganAt: number, appointedAt: number, featureLevel = 8) => {
+test("a promotion that ends before the position of its appointment is a possible loss", () => {
+  const lossAfter = (beganAt: number, appointedAt: number) => {
     const record = { number: 1, nextEpoch: epoch(1), to: "m1", loss: null } as FailoverRecord;
     const appointed = reign({ appointedAt: { timeline: timeline(1), lsn: lsn(appointedAt) } });
     const lineage = { timeline: timeline(2), ancestors: [{ timeline: timeline(1), endLsn: lsn(beganAt) }] };
-    const state = clusterState({ featureLevel, failovers: [record] });
+    const state = clusterState({ failovers: [record] });
     return withUnreplayedLossRecorded(state, appointed, lineage).failovers?.[0]?.loss;
   };
   expect(lossAfter(40, 80)).toContain("0/28");
-  expect([lossAfter(80, 80), lossAfter(40, 8_192), lossAfter(40, 80, 7)]).toEqual([null, null, null]);
+  expect([lossAfter(80, 80), lossAfter(40, 8_192)]).toEqual([null, null]);
 });
 
 describe("a primary whose files have vanished", () => {
@@ -527,17 +527,15 @@ describe("a primary whose files have vanished", () => {
       ]);
   });
 
-  test("has its doubt recorded once, from level 8 on, and after a fence, too", () => {
-    const changeOf = (extra: Partial<EpochState>, featureLevel = 8) => {
+  test("has its doubt recorded once, and after a fence, too", () => {
+    const changeOf = (extra: Partial<EpochState>) => {
       const m1 = { postgres: primary(1, ["m2", "m3"], { doubtedLsn: lsn(70) }) };
-      const decision = decideCluster(
-        clusterView(clusterState({ featureLevel, reign: reign(extra) }), { m1 }),
-      );
+      const decision = decideCluster(clusterView(clusterState({ reign: reign(extra) }), { m1 }));
       return decision.kind === "propose" && decision.change.kind === "doubt-wal";
     };
     const fence = { reason: "operator", preferredId: null, fencedAtWallMs: 0 };
     expect([changeOf({}), changeOf({ fence, doubtedLsn: lsn(20) })]).toEqual([true, true]);
-    expect([changeOf({ doubtedLsn: lsn(70) }), changeOf({}, 7)]).toEqual([false, false]);
+    expect(changeOf({ doubtedLsn: lsn(70) })).toBe(false);
   });
 
   test("has a warning until that is done, with the cause of a failure", () => {

@@ -2,7 +2,6 @@
 
 import { expect, test } from "bun:test";
 import { ok } from "../../../../src/base/result.ts";
-import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import type { PublisherSlot } from "../../../../src/cluster/replication/subscriptions.ts";
 import { planSubscription } from "../../../../src/decision/replication/plan-subscriptions.ts";
 import { wording } from "../../../support/wording/wording.ts";
@@ -53,7 +52,7 @@ function planWith(slots: readonly PublisherSlot[], isConnected: boolean) {
     slotMarks: new Set<string>(),
   };
   const view = { inside: "copy", subscription: "s", observed, major: 18, isHeld: false };
-  return planSubscription({ ...view, featureLevel: FEATURE_LEVEL, declaredSlots: new Set() }, SPEC);
+  return planSubscription({ ...view, declaredSlots: new Set() }, SPEC);
 }
 
 test("it gets another address of the server that it receives from", () => {

@@ -146,7 +146,10 @@ describe("F23: a successor that has not replayed up to its appointment", () => {
   });
 
   test("is restarted once without a delay that it still has", () => {
-    const server = { ...BEHIND, late: { untilMs: null, replayedAtMs: null } };
+    const server = {
+      ...BEHIND,
+      late: { untilMs: null, replayedAtMs: null, knownTimeline: timeline(2), upMs: 0 },
+    };
     expect(steps({ server })).toBe("promoting: stop fast, configure, start");
     expect(steps({ server, view: CONFIGURED })).toBe(WAITS);
   });

@@ -159,7 +159,13 @@ describe("a standby that is found to have diverged", () => {
 });
 
 test("a delayed standby that may have WAL beyond the fork reads the archive, and gets no upstream when its delay ends", () => {
-  const late = { untilMs: null, replayedAtMs: null, isWaiting: true } as const;
+  const late = {
+    untilMs: null,
+    replayedAtMs: null,
+    knownTimeline: timeline(2),
+    upMs: 0,
+    isWaiting: true,
+  } as const;
   const postgres = received(90, { ...REPLAYING_OWN_WAL, late });
   const spec = {
     ...DEFAULT_SPEC,
