@@ -401,7 +401,7 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
   /**
    * Returns the `lastWal` that the supervisor has stored, which may date from when this site accepted writes.
    */
-  async #lastWalOfSupervisor(): Promise<string | null | undefined> {
+  async #lastWalOfSupervisor(): Promise<string | null> {
     if (this.#lastReportedJson === JSON.stringify(null)) return null;
     return (await this.#askSupervisor({ kind: "list-inherited-wal" })).inheritedWal.lastWal;
   }
