@@ -1,4 +1,4 @@
-/** A stanza and commands that were made by the manual of release 0.4.0 go through the upgrade, and the stanza is never begun again. */
+/** A stanza and commands that were made by the manual of release 0.4.0 go through the migration, and the stanza is never begun again. */
 import { afterAll, expect } from "bun:test";
 import { readdirSync, renameSync } from "node:fs";
 import { join } from "node:path";
@@ -14,8 +14,8 @@ import { describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { InstalledBinary } from "../../support/releases/installed-binary.ts";
 import { releasedBinary } from "../../support/releases/released-binary.ts";
 import { RELEASE_0_4_0 as OLD, whyNoHistory } from "../../support/releases/releases.ts";
-import { commandOf, moveMembers, stopMember } from "../../support/releases/upgrade-steps.ts";
-import { testedBinary } from "../../support/tested-binary.ts";
+import { commandOf, stopMember } from "../../support/releases/upgrade-steps.ts";
+import { runBinary, testedBinary } from "../../support/tested-binary.ts";
 
 const installed = new InstalledBinary(testedBinary());
 afterAll(() => installed.remove());
@@ -31,7 +31,7 @@ describeLife(
   `a stanza from release ${OLD.version}, with pgBackRest`,
   makeOld,
   (part) => {
-    part("is not begun again under an empty mount point after the upgrade", async (life) => {
+    part("is not begun again under an empty mount point after the migration", async (life) => {
       const { cluster } = life;
       const repository = join(cluster.root, "pgbackrest-repo1-path");
       await life.bringUp();
@@ -39,7 +39,13 @@ describeLife(
       pgbackrest(life, member, "stanza-create");
       const push = `archive_command=${callOf(life)} --pg1-path=${member.dataDirectory} archive-push %p`;
       await commandOf(OLD, life, "config", "set", "archive_mode=on", push, "--restart");
-      await moveMembers(life, installed, null, cluster.members);
+      await cluster.killEverything(member);
+      installed.replace(testedBinary());
+      expect(
+        await runBinary(installed.path, "upgrade", "migrate", "--config", member.configPath),
+      ).toMatchObject({ exitCode: 0 });
+      await cluster.start(member);
+      await life.untilWhole();
       const archiveOne = async () => {
         await life.sql(member, "create table t (); drop table t");
         const wal = await life.sql(member, "select pg_walfile_name(pg_switch_wal() - 1)");
@@ -47,8 +53,6 @@ describeLife(
           readdirSync(repository, { recursive: true }).join().includes(wal),
         );
       };
-      await archiveOne();
-      await life.command("upgrade", "finish");
       await archiveOne();
 
       await stopMember(member);
