@@ -9,7 +9,6 @@ import { IDLE_FOREVER } from "../wakeable-loop.ts";
 /** Returns the side loop that asks the supervisor once to stop and remove the pooler. */
 export function removeLeftoverPooler(supervisor: SupervisorPort): SideLoop {
   const iterate = async () => {
-    // A refusal is ignored: a supervisor of an older release refuses this request, and has no pooler.
     await supervisor.request({ kind: "end-pooler" });
     return IDLE_FOREVER;
   };

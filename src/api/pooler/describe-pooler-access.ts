@@ -48,10 +48,7 @@ function describeRefusedRole(
 }
 
 const UNVERIFIED_TEXTS: Readonly<Record<UnverifiedReason, readonly [lack: string, remedy: string]>> = {
-  "not-said": [
-    "it is not known yet which CA signed the server certificate",
-    "Start those members, and finish an upgrade with 'guacamole upgrade finish'.",
-  ],
+  "not-said": ["it is not known yet which CA signed the server certificate", "Start those members."],
   "no-root": [
     "the server certificate has no valid chain to a root CA on that host",
     "Append the intermediate CAs and the root CA to certificate-file.",

@@ -69,7 +69,7 @@ export const PoolerSpecSchema = t.Object(
     reset: t.Optional(
       t.Boolean({
         description:
-          "Transaction pooling resets a server connection after each transaction. False is faster, but a client's settings, role, temporary tables and locks leak to the next client, and migrations need `pooler reconnect`. Default: true, which responses omit; but false in a cluster that has had poolers with release 0.4.0",
+          "Transaction pooling resets a server connection after each transaction. False is faster, but a client's settings, role, temporary tables and locks leak to the next client, and migrations need `pooler reconnect`. Default: true, which responses omit; but false in a cluster whose poolers are older than this setting",
       }),
     ),
     keepPrepared: t.Optional(

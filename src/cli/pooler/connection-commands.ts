@@ -98,6 +98,6 @@ function requireNoProblems(problems: readonly string[], outcome: string): void {
   throw new CliError(
     EXIT.unknown,
     `${outcome}: ${problems.join("; ")}.`,
-    "This is not retried automatically. Repeat the command when 'guacamole status' shows that those members are healthy and run this release.",
+    "This is not retried automatically. Repeat the command when 'guacamole status' shows that those members are healthy.",
   );
 }

@@ -334,8 +334,7 @@ function reserveOption(text: string): number | "default" {
  * such line.
  */
 function budgetLines({ budget, hosts }: PoolerDocument): readonly string[] {
-  // The field `budget` is missing from the response of a member of release 0.4.0.
-  if (budget == null)
+  if (budget === null)
     return hosts.length === 0 ? [] : ["connection budget: no pooler has counted the primary's connections"];
   const { used, connections, available, maxConnections, privileged, reserve, own: rolesWithMode } = budget;
   const directClientsClause =

@@ -13,7 +13,7 @@ import { warnWithCountdown } from "../client/warn-first.ts";
 export const resetOption = () =>
   yesOrNoOption(
     "--reset <yes|no>",
-    "whether transaction pooling resets a server connection between two clients (initially yes; after an upgrade from 0.4.0: no)",
+    "whether transaction pooling resets a server connection between two clients (initially yes; no if the poolers are older than this option)",
   ).conflicts("role");
 
 export const keepPreparedOption = () =>

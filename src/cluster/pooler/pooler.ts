@@ -53,10 +53,7 @@ export interface PoolerPeers {
 export interface PoolerSettings {
   readonly host: PoolerHost;
   readonly spec: PoolerSpec;
-  /**
-   * If set, server connections are reset after each transaction. If absent, they are not reset, as in release
-   * 0.4.0.
-   */
+  /** If set, server connections are reset after each transaction. */
   readonly resets?: true;
   readonly primary: PooledServer;
   /** The server for readers. It is the primary while no standby can serve them. */
@@ -64,8 +61,8 @@ export interface PoolerSettings {
   /** Set in a standby cluster, where `primary` is a standby too. */
   readonly isReadOnly?: true;
   /**
-   * Set if every member sets the parameter `CUT_OFF_PARAMETER` when it is cut off as primary. If absent, any
-   * read-only default may mean that the primary is fenced.
+   * Says that every member sets the parameter `CUT_OFF_PARAMETER` when it is cut off as primary. In settings
+   * that were stored without it, any read-only default may mean that the primary is fenced.
    */
   readonly marksFence?: true;
   /**
@@ -75,24 +72,25 @@ export interface PoolerSettings {
   readonly avoidsNames?: true;
   /**
    * The heartbeat timeout. No client is disconnected because a server is unresponsive for up to this time.
-   * Absent if the member runs an older release.
+   * Absent in settings that were stored without it.
    */
   readonly patienceMs?: number;
   /** The servers among which the supervisor searches for the primary while its member is down. */
   readonly servers: readonly PooledServer[];
   /**
-   * The poolers that forward query cancellations to each other. Absent if the member runs an older release.
+   * The poolers that forward query cancellations to each other. Absent in settings that were stored without
+   * them.
    */
   readonly peers?: PoolerPeers;
   readonly access: PoolerAccess;
   /** The revision of the `pg_hba.conf` rules from which `access` is derived. Null for the default rules. */
   readonly rulesRevision: number | null;
   /**
-   * The generation of the spec for which the rules in `access` are valid. Absent if the member runs an older
-   * release.
+   * The generation of the spec for which the rules in `access` are valid. Absent in settings that were
+   * stored without it.
    */
   readonly generation?: number;
-  /** The cluster to which the rules in `access` belong. Absent if the member runs an older release. */
+  /** The cluster to which the rules in `access` belong. Absent in settings that were stored without it. */
   readonly clusterId?: string;
   /** Set if another pooler follows this pooler in the connection string. */
   readonly hasLaterPooler?: true;
@@ -170,23 +168,14 @@ export interface PoolerStatus {
    * The revision of the `pg_hba.conf` rules in effect, once PgBouncer has shown that it has read its files.
    */
   readonly rulesRevision?: number | null;
-  /**
-   * The hash of the server CAs that PgBouncer has read (`trustIdOf`). Absent if it is unknown, or the host
-   * runs an older release.
-   */
+  /** The hash of the server CAs that PgBouncer has read (`trustIdOf`). Absent if it is unknown. */
   readonly trustId?: string;
-  /**
-   * The roles whose clients the pooler has refused recently. Absent if there are no such roles, or the host
-   * runs an older release.
-   */
+  /** The roles whose clients the pooler has refused recently. Absent if there are no such roles. */
   readonly turnedAway?: readonly RefusedRole[];
   /** The number of connected clients. `waiting` is the number of those that wait for a server connection. */
   readonly clients: number;
   readonly waiting: number;
-  /**
-   * The use of the connection budget. Absent if the pooler has not counted the primary's connections, or the
-   * host runs an older release.
-   */
+  /** The use of the connection budget. Absent if the pooler has not counted the primary's connections. */
   readonly budget?: BudgetUse;
 }
 
@@ -199,10 +188,7 @@ export interface Pool {
   readonly activeServers: number;
   readonly idleServers: number;
   readonly longestWaitMs: number;
-  /**
-   * Set if `database` ends with `READ_SUFFIX`, but is the name of a real database. A host that runs an older
-   * release never sets it.
-   */
+  /** Set if `database` ends with `READ_SUFFIX`, but is the name of a real database. */
   readonly isRealName?: true;
 }
 

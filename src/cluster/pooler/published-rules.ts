@@ -15,8 +15,8 @@ export function publishedRulesTextOf(state: ClusterState): string {
 }
 
 /**
- * Checks whether the primary has published newer rules than this pooler has. A primary of an older release,
- * or one that cannot write, leaves an earlier text or none. After a reset to the default rules, that earlier
+ * Checks whether the primary has published newer rules than this pooler has. A primary that cannot
+ * write leaves an earlier text or none. After a reset to the default rules, that earlier
  * text has the higher revision. So published rules are newer only if their revision exceeds the spec
  * generation that this pooler has.
  *

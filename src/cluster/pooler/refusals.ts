@@ -171,7 +171,7 @@ export interface RoleAccess {
   readonly isPowerful: boolean;
   /** The password hash, as in `pg_authid`. It never leaves the members. */
   readonly password: string | null;
-  /** The role's `VALID UNTIL`. Absent if it has none, and in the answers of releases up to 0.7.0. */
+  /** The role's `VALID UNTIL`. Absent if it has none. */
   readonly validUntil?: string;
   /** The roles of which this role is a direct or indirect member. */
   readonly groups: readonly string[];

@@ -38,8 +38,7 @@ export async function stopPoolerOfDataDirectory(
   const { poolerDirectory: directory, poolerLogFile: logFile } = statePaths(dataDirectory);
   const wasRunning = findPooler(directory) !== null;
   const supervisor = await connectSupervisor({ socketPath, clock });
-  // The supervisor is asked first, or it would restart PgBouncer. A supervisor of an older release refuses
-  // the request, but does not start a PgBouncer either.
+  // The supervisor is asked first, or it would restart PgBouncer.
   if (supervisor.ok)
     await supervisor.value.request({ kind: "end-pooler" }).finally(() => supervisor.value.close());
   const leftoverProcess = new PoolerProcess({ directory, logFile, clock, onCrash: () => {} });

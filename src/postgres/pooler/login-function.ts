@@ -9,9 +9,7 @@ import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { REFUSAL_RULES } from "../../cluster/pooler/refusals.ts";
 
 export const LOGIN_FUNCTION = "public.login";
-/**
- * The function that returns why a role is refused. A primary of release 0.4.0 does not create this function.
- */
+/** The function that returns why a role is refused. */
 export const REFUSAL_FUNCTION = "public.standing";
 export const REFUSAL_FUNCTION_SIGNATURE = `${REFUSAL_FUNCTION}(text)`;
 

@@ -87,10 +87,10 @@ const anyClient = fc.record({
   address: fc.constantFrom(...CLIENTS),
   hasTls: fc.boolean(),
 });
-/** `unread`: the supervisor has not read the groups yet. `older`: it is of release 0.4.0. */
+/** `unread`: the supervisor has not read the groups yet. */
 const anyWorld = fc.record({
   members: fc.record({ staff: fc.subarray(NAMES), orders: fc.subarray(NAMES) }),
-  pooler: fc.constantFrom("informed", "informed", "unread", "older"),
+  pooler: fc.constantFrom("informed", "informed", "unread"),
 });
 type World = typeof anyWorld extends fc.Arbitrary<infer Value> ? Value : never;
 
@@ -166,7 +166,7 @@ describe.skipIf(whyNoPgBouncer() !== null)(`rules on PgBouncer (${whyNoPgBouncer
   const writeRules = (primary: readonly HbaRule[], standby: readonly HbaRule[], world?: World) => {
     const known = world?.pooler === "informed" ? groupsIn(world) : null;
     const pooled = (given: readonly HbaRule[]) =>
-      expandGroupsInRules(pooledRules(given, RANGES, world?.pooler !== "older"), known);
+      expandGroupsInRules(pooledRules(given, RANGES, true), known);
     const rules = { primaryRules: pooled(primary), standbyRules: pooled(standby) };
     write("hba.conf", renderPoolerHba(rules, READERS, ["pgbouncer"]));
   };

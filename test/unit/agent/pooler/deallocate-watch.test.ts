@@ -15,13 +15,9 @@ import { dirname, join } from "node:path";
 import { DeallocateWatch } from "../../../../src/agent/pooler/deallocate-watch.ts";
 import { LogFollower, READ_BYTES_MAX } from "../../../../src/agent/pooler/log-follower.ts";
 import { snapshotOf } from "../../../../src/agent/this-member.ts";
-import {
-  adviceOnUndetectableFailures,
-  describeLostCommits,
-} from "../../../../src/api/pooler/describe-deallocate.ts";
+import { describeLostCommits } from "../../../../src/api/pooler/describe-deallocate.ts";
 import type { Generation } from "../../../../src/base/ids.ts";
 import { ok } from "../../../../src/base/result.ts";
-import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import type { CallHost } from "../../../../src/cluster/host-calls.ts";
 import { budgetOf } from "../../../../src/cluster/pooler/budget.ts";
 import type { Backend } from "../../../../src/cluster/pooler/failed-deallocate.ts";
@@ -56,7 +52,7 @@ const linesOf = (pid: number, name = "pdo_stmt_00000001") =>
   `[${pid}] ERROR:  prepared statement "${name}" does not exist\n[${pid}] STATEMENT:  DEALLOCATE ${name}\n`;
 
 /** The primary m1, after its first look. */
-async function watching(pooler: Partial<PoolerSpec> = {}, featureLevel = FEATURE_LEVEL) {
+async function watching(pooler: Partial<PoolerSpec> = {}) {
   const dataDir = mkdtempSync(join(root, "m1-"));
   const postgres = { dataDir: join(dataDir, "data") };
   const file = statePaths(postgres.dataDir).postgresLogFile;
@@ -75,7 +71,6 @@ async function watching(pooler: Partial<PoolerSpec> = {}, featureLevel = FEATURE
   const { members, spec } = cluster.state;
   cluster.state = {
     ...cluster.state,
-    featureLevel,
     members: members.map((each) => ({ ...each, hasPooler: true })),
     spec: { ...spec, pooler: { ...DEFAULT_POOLER, ...pooler } },
   };
@@ -120,7 +115,6 @@ async function watching(pooler: Partial<PoolerSpec> = {}, featureLevel = FEATURE
     unwatched: () => watch.reports().unwatched,
     roles: () => cluster.state.spec.pooler?.roles,
     warnings: () => describeLostCommits(snapshotOf(self)).map(({ text, hint }) => `${text} ${hint}`),
-    advice: () => adviceOnUndetectableFailures(snapshotOf(self)).map(({ text }) => text),
   };
 }
 
@@ -259,15 +253,13 @@ test("the collector's next file is read from its beginning, and half a line when
 });
 
 test("of a flood the newest lines are read, and the gap is told", async () => {
-  const { cluster, look, warnings, unwatched, advice } = await watching();
+  const { look, warnings, unwatched } = await watching();
   expect(unwatched()).toBeNull();
   await look(`${linesOf(ODD)}[9] LOG:  ${"x".repeat(READ_BYTES_MAX)}\n${linesOf(APP)}`);
   expect(warnings()).toEqual([
     expect.stringContaining(wording("describe-deallocate-pooled-client-of-role", "app")),
   ]);
   expect(unwatched()).toContain(wording("faster-than-it-is-read"));
-  cluster.state = { ...cluster.state, featureLevel: 6 };
-  expect(advice()).toEqual([expect.stringContaining(wording("until-upgrade-is-finished"))]);
 });
 
 test("a log that somebody has removed is told of", async () => {
@@ -294,9 +286,8 @@ test("a changed log setting is seen soon, although the member applies it late an
   expect(unwatched()).toContain("log_min_messages");
 });
 
-test("it rests where every role has session pooling, and below its feature level; a quiet log costs no query", async () => {
-  for (const each of [await watching({ mode: "session" }), await watching({}, 6)])
-    expect(await each.look(linesOf(APP))).toHaveProperty("until");
+test("it rests where every role has session pooling; a quiet log costs no query", async () => {
+  expect(await (await watching({ mode: "session" })).look(linesOf(APP))).toHaveProperty("until");
   const { look, given } = await watching();
   await look("[9] LOG:  statement: DEALLOCATE pdo_stmt_00000001\n");
   expect(given.asked).toBe(0);

@@ -122,7 +122,6 @@ test.each([
   [{ state: "paused" }, {}, undefined],
   [{ state: "starting", problem: "no primary yet" }, { reign: null }, undefined],
   [{ state: "starting", problem: "no primary yet" }, { reign: reignOf() }, undefined],
-  [{ state: "starting", problem: "after the upgrade" }, { featureLevel: 5 }, undefined],
 ] as const)("the warning for %j in %j", async (pooler, state, text) => {
   const fake = pooled();
   fake.state = stateOf({ reign: reignOf({ lineage: LINEAGE }), ...state });

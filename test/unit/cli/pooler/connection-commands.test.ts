@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { err, ok } from "../../../../src/base/result.ts";
 import { DEFAULT_POOLER } from "../../../../src/cluster/pooler/pooler-spec.ts";
 import { regex, wording } from "../../../support/wording/wording.ts";
-import { applyCommands, M1, M2, M3, stateOf } from "../../api/fixture.ts";
+import { applyCommands, M1, M2, M3 } from "../../api/fixture.ts";
 import { REPORT, setPooler } from "../../api/pooler/pooled.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -61,10 +61,4 @@ test("the two guards are stored only while they differ from the default, and say
   expect(member.fake.state?.spec.pooler).toMatchObject({ reset: false, readFallback: "none" });
   await run("pooler set --pool-size 20 --reset yes --read-fallback primary --no-wait");
   expect(member.fake.state?.spec.pooler).toBeUndefined();
-});
-
-test("they wait for the end of an upgrade", async () => {
-  member.fake.state = stateOf({ featureLevel: 6 });
-  for (const option of ["--reset yes", "--read-fallback none"])
-    expect((await run(`pooler set ${option} --no-wait`)).code).toBe(3);
 });

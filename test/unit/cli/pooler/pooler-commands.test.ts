@@ -84,10 +84,7 @@ test("show has the budget, and says when the clients of the real pools could ask
   expect(await show(10)).toContain(wording("leaves-poolers-no-budget"));
 });
 
-test("the reserve can be set and taken back, from the feature level that knows it", async () => {
-  member.fake.state = stateOf({ featureLevel: 6 });
-  expect((await run("pooler set --reserve 25 --no-wait")).code).not.toBe(0);
-  member.fake.state = stateOf();
+test("the reserve can be set and taken back", async () => {
   await run("pooler set --reserve 0 --no-wait");
   await run("pooler set --pool-size 7 --no-wait");
   expect(stored()).toMatchObject({ reserve: 0, poolSize: 7 });
@@ -111,12 +108,6 @@ test.each([
   const { code, err } = await run(`pooler set ${words}`);
   expect([code === 0, member.fake.state?.spec.pooler]).toEqual([false, undefined]);
   expect(err).toContain(why);
-});
-
-test("set is refused while members of an earlier release may run", async () => {
-  member.fake.state = stateOf({ featureLevel: 5 });
-  expect((await run("pooler set --pool-size 5")).code).toBe(3);
-  expect(member.fake.state.spec.pooler).toBeUndefined();
 });
 
 const ALL = "m1.test:6432,m2.test:6432,m3.test:6432";

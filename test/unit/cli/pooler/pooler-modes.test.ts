@@ -8,7 +8,6 @@ import { describeUnchosenMode } from "../../../../src/api/pooler/describe-modes.
 import type { PoolerDocument } from "../../../../src/api/pooler/pooler-documents.ts";
 import { defined } from "../../../../src/base/assert.ts";
 import { ok } from "../../../../src/base/result.ts";
-import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { TRANSACTION_POOLING_CAVEATS as BREAKS } from "../../../../src/cluster/pooler/mode-notices.ts";
 import {
   DEFAULT_POOLER,
@@ -21,13 +20,12 @@ import {
 import { resetsConnections } from "../../../../src/cluster/pooler/reset-default.ts";
 import type { DeclaredSpec } from "../../../../src/cluster/roles/declared.ts";
 import { decideFirstMode } from "../../../../src/decision/pooler/first-mode.ts";
-import { accepted } from "../../../support/applied-commands.ts";
 import { regex, wording } from "../../../support/wording/wording.ts";
 import { applyCommands, M1, read, request, stateOf } from "../../api/fixture.ts";
 import { REPORT, setPooler } from "../../api/pooler/pooled.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
-/** As release 0.4.0 stores and exports a pool size. */
+/** A pool size that was stored and exported without a choice of the mode. */
 const STORED: PoolerSpec = { ...DEFAULT_POOLER, poolSize: 30 };
 const EXPORTED = "pooler: { mode: transaction, poolSize: 30, maxClients: 1000, pauseTimeout: 2s }";
 const CLIENTS_OF_APP = wording("clients-now", wording("clients-of-role", "7", "app"));
@@ -47,10 +45,9 @@ afterEach(async () => {
   await member.close();
 });
 
-function begin(pooler: PoolerSpec | null, featureLevel = FEATURE_LEVEL): void {
+function begin(pooler: PoolerSpec | null): void {
   const { spec, members } = stateOf();
   member.fake.state = stateOf({
-    featureLevel,
     spec: pooler === null ? spec : { ...spec, pooler },
     members: members.map((each) => ({ ...each, hasPooler: true })),
   });
@@ -80,22 +77,16 @@ test("status warns with the words of the command, until somebody chooses", async
   expect(poolerSpecForSupervisor(state().spec)).toEqual(STORED);
 });
 
-test("no warning without poolers, with a stored session, or while the choice cannot be stored", async () => {
+test("no warning without poolers, or with a stored session", () => {
   expect(describeUnchosenMode(stateOf())).toEqual([]);
   begin({ ...STORED, mode: "session" });
   expect(isWarned()).toBe(false);
-  begin(STORED, 6);
-  expect((await set("--mode transaction")).err).toContain(BREAKS);
-  expect([isWarned(), stored()]).toEqual([false, STORED]);
-  expect((await run("spec export")).out).not.toContain("isModeChosen");
-  expect((await set("--role app --mode session")).code).toBe(3);
 });
 
-test("an upgrade turns on no reset, and neither does a choice or a file that does not name it", async () => {
+test("poolers that are older than the reset get it from no choice or file that does not name it", async () => {
   const upgraded = (pooler: PoolerSpec) => {
-    begin(pooler, 6);
-    expect(resetsConnections(state())).toBe(false);
-    member.fake.state = accepted(state(), { kind: "raise-feature-level", level: 7 });
+    begin(pooler);
+    member.fake.state = { ...state(), pooledWithoutReset: true };
   };
   upgraded({ ...STORED, mode: "session" });
   expect((await run("pooler show")).out).not.toContain("reset");
@@ -114,11 +105,8 @@ test("an upgrade turns on no reset, and neither does a choice or a file that doe
   expect(resetsConnections(state())).toBe(true);
 });
 
-test("keeping prepared statements names its price once, and waits for the feature level", async () => {
+test("keeping prepared statements names its price once", async () => {
   const price = "'guacamole pooler reconnect' after each migration";
-  begin(STORED, 8);
-  expect((await set("--keep-prepared yes")).code).not.toBe(0);
-  begin(STORED, 9);
   expect((await run("spec export")).out).not.toContain("keepPrepared");
   const { out, err } = await set("--keep-prepared yes");
   expect((out + err).replace(/\s+/g, " ").split(price)).toHaveLength(2);
@@ -150,8 +138,6 @@ test("sizes, exports and answers that are sent back choose nothing", async () =>
   await set("--mode session");
   expect((await apply(exported)).out).toContain(BREAKS);
   expect(stored()).toEqual(STORED);
-  begin(STORED, 6);
-  expect((await run("spec export")).out).toBe(exported);
 });
 
 test("a file, a request and a command that name transaction choose it, and the choice lasts", async () => {
@@ -213,16 +199,6 @@ test("a file that chooses no mode takes no choice back, and one that chooses say
   );
 });
 
-test("show says that an older supervisor does not know a role's mode", async () => {
-  const { fake } = member;
-  setPooler(fake, M1, { spec: STORED });
-  fake.local = fake.local && { ...fake.local, supervisor: { release: "0.4.0", whyKept: "a backup runs" } };
-  expect((await run("pooler show")).out).not.toContain(wording("supervisor-of-is-of-release-so-all"));
-  expect((await set("--role app --mode session")).out).toContain(
-    wording("supervisor-of-is-of-release", "m1", "0.4.0"),
-  );
-});
-
 test("the logins of a rotated password have their role's mode", () => {
   const logins = { newest: "a", previous: { login: "self", until: "" } } as const;
   const declared: DeclaredSpec = { revision: 1, roles: { app: { since: 1, logins } } };
@@ -240,7 +216,6 @@ test("a host's first mode changes neither poolers that run, nor a choice", () =>
   expect(decideFirstMode(fresh, "transaction")).toMatchObject({
     change: { spec: { pooler: { isChosen: true } } },
   });
-  expect(decideFirstMode({ ...fresh, featureLevel: 6 }, "transaction").reason).toBe("level-low");
   expect(decideFirstMode(state(), "session").reason).toBe("poolers-run");
   const chosen = { ...fresh.spec, pooler: { ...STORED, isChosen: true } } as const;
   expect(decideFirstMode({ ...fresh, spec: chosen }, "session").reason).toBe("chosen");

@@ -49,19 +49,18 @@ test("an address that it does not name, and its end, are noticed", () => {
 const OLD: ServerCertificateTrust = { roots: ["old"], isNamed: true, untilMs: 9e9 };
 
 test.each([
-  [OLD, 7, "name"],
-  [{ ...OLD, isNamed: false }, 7, "ca"],
-  [{ ...OLD, roots: null }, 7, "nothing"],
-  [{ ...OLD, untilMs: 60_000 }, 7, "nothing"],
-  [undefined, 7, "nothing"],
-  [undefined, 6, "nothing"],
-] as const)("with %j at level %d poolers verify: %s", (shows, featureLevel, verifies) => {
+  [OLD, "name"],
+  [{ ...OLD, isNamed: false }, "ca"],
+  [{ ...OLD, roots: null }, "nothing"],
+  [{ ...OLD, untilMs: 60_000 }, "nothing"],
+  [undefined, "nothing"],
+] as const)("with %j poolers verify: %s", (shows, verifies) => {
   const members = stateOf().members.map((each, at) =>
     at > 0 ? each : { ...each, asksPassword: true as const, ...(shows && { shows }) },
   );
-  expect(serversTrustOf({ members, featureLevel }, 0).verifies).toBe(verifies);
+  expect(serversTrustOf({ members }, 0).verifies).toBe(verifies);
   // Only the check of a name is lost at an address.
-  expect(poolersNeedHostNames({ members, featureLevel }, 0)).toBe(verifies === "name");
+  expect(poolersNeedHostNames({ members }, 0)).toBe(verifies === "name");
 });
 
 /** A look each second: what poolers trust, with a star once the server shows the new certificate. */
