@@ -225,7 +225,7 @@ export class ReadinessTestLoop extends LoopBase<ReadinessTestLoopOptions> implem
   async #searchOtherArchive(files: StorageTestFiles): Promise<Result<StorageTestResult, string>> {
     const answer = await this.#askPrimarySite({ seeks: files }, ARCHIVE_SEARCH_MS_MAX);
     if (!answer.ok) return answer;
-    const { sought, whyNotSought = "the primary site's release cannot check that" } = answer.value;
+    const { sought, whyNotSought = "the primary site has not checked that" } = answer.value;
     return sought === undefined ? err(whyNotSought) : ok(sought);
   }
 

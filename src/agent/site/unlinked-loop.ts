@@ -85,7 +85,7 @@ export class UnlinkedSitesLoop extends LoopBase<LinkLoopOptions> implements Side
 function classifySite(
   answers: readonly Result<SiteAnswer, SiteFailure>[],
 ): RivalSite["sign"] | "follows" | "silent" {
-  const messages = answers.flatMap((each) => (each.ok ? [each.value] : []));
+  const messages = answers.flatMap((each) => (each.ok ? each.value : (each.error.olderAnswer ?? [])));
   const leaderMessages = messages.filter(({ isLeader }) => isLeader);
   if (messages.length > 0)
     return (leaderMessages.length > 0 ? leaderMessages : messages).some(

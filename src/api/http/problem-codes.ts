@@ -51,7 +51,8 @@ export const PROBLEM_MEANINGS = {
   "item-missing": "The request has `If-Match: *`, and the spec has no item of this name, or only its drop.",
   "kubernetes-unavailable": "Kubernetes' API does not answer the member, or refuses it.",
   "link-invalid": "The link to the console is wrong, used, too old, or from another member.",
-  "link-refused": "The primary cluster refuses the link token, or does not answer.",
+  "link-refused":
+    "The primary cluster refuses the link token or does not answer, or one of the two sites runs too old a release.",
   "local-only": "This request is accepted only over the member's Unix socket.",
   "member-not-ready": "The member does not report the contents of its data directory.",
   "member-unreachable": "A member that the request needs does not answer, or its PostgreSQL does not.",

@@ -195,8 +195,8 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, MessageAndHint>> = 
   },
   "password-unshared": {
     message:
-      "This standby cluster uses your own certificates for PostgreSQL, and it or the primary site has not finished its upgrade from release 0.4.0. A removal or a new CA would change the members' password, which the other site does not set. Nothing was changed.",
-    hint: "Upgrade both sites, and run 'guacamole upgrade finish' on each. Or first make this site the primary site with 'guacamole site handover'.",
+      "This standby cluster uses your own certificates for PostgreSQL, and has not agreed with the primary site on the members' password yet. A removal or a new CA would change that password, which the other site does not set. Nothing was changed.",
+    hint: "'guacamole site show' says what the link waits for.",
   },
   "site-ceded": {
     message: "This site has stopped for a site switchover, and the other site may have taken over.",

@@ -4,7 +4,8 @@
 
 import { renderBytes } from "../../base/byte-size.ts";
 import { describeMissingWalReadGrants, describeWalReadGrantRemedy } from "../../cluster/site/judge-source.ts";
-import type { Link } from "../../cluster/site/link.ts";
+import type { Link, LinkStatus } from "../../cluster/site/link.ts";
+import { OLDER_SITE_CLAUSE } from "../../cluster/site/older-site.ts";
 import { differingSiteDataOf } from "../../cluster/site/site-major.ts";
 import { sourceOf } from "../../cluster/site/source-epoch.ts";
 import type { StandbyClusterState } from "../../cluster/site/standby-cluster.ts";
@@ -16,12 +17,15 @@ import { describeMajorMismatch } from "./describe-major-mismatch.ts";
 import { describeLastReadinessTest } from "./describe-readiness.ts";
 import type { SiteDocument } from "./site-documents.ts";
 
+const OLDER_SITE_HINT =
+  "Do not unlink: the link continues by itself afterwards. Until then the refusal does not stop WAL, but roles and pg_hba.conf rules are not copied, and there is no site switchover.";
+
 /** Returns the site document. Null if the cluster is not a standby cluster, and has no link. */
 export function describeSite(snapshot: ClusterSnapshot, wallMs: number): SiteDocument | null {
   const { following, link } = snapshot.state;
   const site =
     following != null
-      ? describeAsStandbyCluster(snapshot, following, wallMs)
+      ? withOlderSiteProblem(snapshot, describeAsStandbyCluster(snapshot, following, wallMs))
       : link == null
         ? null
         : describeAsPrimarySite(snapshot, link);
@@ -35,6 +39,22 @@ export function describeSite(snapshot: ClusterSnapshot, wallMs: number): SiteDoc
     lagBytes: null,
     problem: majorMismatch.text,
     text: majorMismatch.text,
+  };
+}
+
+/** Returns the status of the link, which only the Raft leader reports. */
+export function linkStatusOf(snapshot: ClusterSnapshot): LinkStatus | undefined {
+  const { leaderId } = snapshot.raft;
+  return leaderId === null ? undefined : statusOf(snapshot, leaderId)?.link;
+}
+
+/** Adds the refusal of a primary site that is too old. WAL may stream all the same. */
+function withOlderSiteProblem(snapshot: ClusterSnapshot, site: SiteDocument): SiteDocument {
+  if (linkStatusOf(snapshot)?.isOlder !== true) return site;
+  return {
+    ...site,
+    problem: site.problem ?? `the other site ${OLDER_SITE_CLAUSE}`,
+    text: `${site.text} The other site ${OLDER_SITE_CLAUSE}.`,
   };
 }
 
@@ -99,8 +119,7 @@ function describeAsStandbyCluster(
 }
 
 function describeAsPrimarySite(snapshot: ClusterSnapshot, link: Link): SiteDocument {
-  const { leaderId } = snapshot.raft;
-  const linkStatus = leaderId === null ? undefined : statusOf(snapshot, leaderId)?.link;
+  const linkStatus = linkStatusOf(snapshot);
   const other = link.other?.name ?? null;
   const lagBytes = linkStatus?.lagBytes ?? null;
   const problem =
@@ -118,7 +137,8 @@ function describeAsPrimarySite(snapshot: ClusterSnapshot, link: Link): SiteDocum
     hosts: [...(link.other?.postgresAddresses ?? [])],
     source: null,
     head: null,
-    isStreaming: other === null || linkStatus === undefined ? null : lagBytes !== null,
+    isStreaming:
+      other === null || linkStatus === undefined || linkStatus.isOlder === true ? null : lagBytes !== null,
     lagBytes,
     heardAgoMs: linkStatus?.heardAgoMs ?? null,
     problem,
@@ -200,6 +220,8 @@ function describeStreamWarnings(snapshot: ClusterSnapshot, wallMs: number): Warn
     return [];
   const majorMismatch = describeMajorMismatch(snapshot);
   if (majorMismatch !== null) return [{ code: "site-not-streaming", reporters: [], ...majorMismatch }];
+  if (linkStatusOf(snapshot)?.isOlder === true)
+    return [{ code: "site-not-streaming", reporters: [], text: site.text, hint: OLDER_SITE_HINT }];
   const hint =
     differingSiteDataOf(snapshot.state) !== null
       ? "Its members serve reads, so save what you need first, for example with pg_dump."

@@ -160,6 +160,7 @@ export const IntroductionSchema = t.Object({
   site,
   /** If true, this is a dry run: nothing is stored, and the token stays valid. */
   isTrial: t.Boolean(),
+  featureLevel: t.Optional(count),
   seeks: t.Optional(testFiles),
 });
 
@@ -167,7 +168,13 @@ export const IntroductionSchema = t.Object({
  * The primary site's answer to the first request of a new standby cluster. Unless that request was a dry run,
  * `secret` is the link's new secret.
  */
-export const IntroductionAnswerSchema = t.Object({ site, report, secret: identifier, ...searchResultFields });
+export const IntroductionAnswerSchema = t.Object({
+  site,
+  report,
+  secret: identifier,
+  featureLevel: t.Optional(count),
+  ...searchResultFields,
+});
 
 const messageFields = {
   report,
@@ -179,6 +186,7 @@ const messageFields = {
       timeline: count,
       lsn: count,
       role: t.Union([t.Literal("writes"), t.Literal("streams"), t.Literal("waits")]),
+      // Without this leniency, the message of a site that is too old would be invalid instead of refused.
       systemIdentifier: t.Optional(identifier),
     }),
   ),
@@ -220,7 +228,7 @@ const handoverRequirementsSchema = t.Object({
   history,
   lsn: count,
   limits,
-  wantedLimits: t.Optional(limits),
+  wantedLimits: limits,
   libraries: t.Array(singleLineText(1_000), { maxItems: 200 }),
   troubles: t.Array(t.String({ maxLength: 2_000 }), { maxItems: 100 }),
   mirrorHash: identifier,
@@ -230,15 +238,13 @@ const handoverRequirementsSchema = t.Object({
   hasBackups: t.Optional(t.Boolean()),
   hasStateKey: t.Optional(t.Boolean()),
   doubtedLsn: t.Optional(count),
-  generation: t.Optional(count),
-  certificates: t.Optional(
-    t.Object({
-      root: orNull(t.Object({ name: freeText, keyId: orNull(freeText) })),
-      names: t.Array(singleLineText(300), { maxItems: 200 }),
-      isHostNamed: t.Boolean(),
-      clientAuthorities: t.Array(singleLineText(200), { maxItems: 1_000 }),
-    }),
-  ),
+  generation: count,
+  certificates: t.Object({
+    root: orNull(t.Object({ name: freeText, keyId: orNull(freeText) })),
+    names: t.Array(singleLineText(300), { maxItems: 200 }),
+    isHostNamed: t.Boolean(),
+    clientAuthorities: t.Array(singleLineText(200), { maxItems: 1_000 }),
+  }),
 });
 
 export const SiteRequestSchema = t.Object({

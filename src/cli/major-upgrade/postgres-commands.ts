@@ -202,7 +202,9 @@ function rollbackCommand(ports: CliPorts) {
  * @throws {CliError} `refused` if the user does not confirm. The upgrade has not been requested then.
  */
 async function warnOfUserCode(ports: CliPorts, client: Client, shouldConfirm: boolean): Promise<void> {
-  const roles = await codeAuthorsOf(client);
+  const { roles } = await client.get("/v1/postgres/major/code-authors", {
+    deadlineMs: UPGRADE_REQUEST_DEADLINE_MS,
+  });
   if (roles?.length === 0) return;
   ports.terminal.err(
     `${roles === null ? UNKNOWN_AUTHORS_WARNING : withoutControls(userCodeWarningOf(roles))}.\n`,
@@ -210,16 +212,4 @@ async function warnOfUserCode(ports: CliPorts, client: Client, shouldConfirm: bo
   if (!shouldConfirm || !ports.terminal.isInteractive) return;
   const typed = await ports.readLine("Let it run that code? [y/N] ");
   if (!/^y(?:es)?$/i.test(typed?.trim() ?? "")) throw new CliError(EXIT.refused, "Nothing was changed.");
-}
-
-/** Returns the roles whose code `pg_upgrade` may run as the superuser, or null if they are not known. */
-async function codeAuthorsOf(client: Client): Promise<readonly string[] | null> {
-  try {
-    return (await client.get("/v1/postgres/major/code-authors", { deadlineMs: UPGRADE_REQUEST_DEADLINE_MS }))
-      .roles;
-  } catch (error) {
-    // Release 0.4.0 has no such endpoint.
-    if (error instanceof CliError && error.problem?.status === 404) return null;
-    throw error;
-  }
 }

@@ -23,7 +23,7 @@ export function compareMembers(
   standbys: readonly ComparedMember[],
 ): { readonly objections: readonly string[]; readonly notes: readonly string[] } {
   const [objections, notes]: [string[], string[]] = [[], []];
-  for (const { name, hasChecksums, build = {} } of standbys) {
+  for (const { name, hasChecksums, build } of standbys) {
     if (hasChecksums === false && primary.hasChecksums === true)
       objections.push(
         `${name} has no data checksums but ${primary.name} does, so ${name} could not read its tables after the upgrade. Run pg_checksums --enable on it, or have it cloned again with --clone ${name}`,
@@ -35,7 +35,7 @@ export function compareMembers(
         `the data checksums of ${name} and ${primary.name} are not compared, since a member does not report them. If SHOW data_checksums differs, ${name} needs --clone`,
       );
     const differences = Object.entries(build).flatMap(([property, value]) => {
-      const primaryValue = primary.build?.[property] ?? value;
+      const primaryValue = primary.build[property] ?? value;
       return primaryValue === value
         ? []
         : [`'${property}' is ${value} there, and ${primaryValue} on ${primary.name}`];
@@ -45,14 +45,5 @@ export function compareMembers(
         `PostgreSQL ${to} on ${name} could not run the new data: ${differences.join(", ")}. Install the same build on both`,
       );
   }
-  const untestedNames = [primary, ...standbys]
-    .filter(({ build }) => build === undefined)
-    .map(({ name }) => name);
-  if (untestedNames.length > 0)
-    notes.push(
-      `on ${untestedNames.join(", ")} a supervisor of an earlier release of guacamole is running, so relinking the standbys' files was not tested, and the build of PostgreSQL ${to} was not compared`,
-    );
-  if (primary.build === undefined)
-    notes.push(`${primary.name} has not tested the schema either, so pg_upgrade may still refuse it`);
   return { objections, notes };
 }

@@ -160,11 +160,8 @@ export interface UpgradeFacts {
    * SYSTEM, which the upgrade cannot change through the spec.
    */
   readonly archive: "none" | "command" | "pgbackrest" | "fixed";
-  /**
-   * The compile-time properties of the new major version's binaries, as in `ControlData`. Absent if the
-   * supervisor is of release 0.4.0.
-   */
-  readonly build?: Readonly<Record<string, string>>;
+  /** The compile-time properties of the new major version's binaries, as in `ControlData`. */
+  readonly build: Readonly<Record<string, string>>;
 }
 
 /**

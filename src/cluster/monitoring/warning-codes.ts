@@ -60,7 +60,7 @@ export const WARNINGS = {
     "Keep the primary running. If the warning stays, no checkpoint succeeds, as when a prepared transaction was in the deleted WAL: copy the data out with `pg_dumpall`.",
   ),
   "site-not-streaming": warning(
-    "The standby cluster receives no WAL, or is unreachable. If the primary cluster were lost, all commits since then would be lost with it.",
+    "The standby cluster receives no WAL, or is unreachable. If the primary cluster were lost, all commits since then would be lost with it. The warning also shows while the linked site runs too old a release.",
     "`guacamole site show` on both sites gives the cause. If the primary cluster is lost, `guacamole site promote` on the standby cluster shows the possible data loss.",
   ),
   "site-unready": warning(

@@ -22,7 +22,7 @@ export interface Mirror extends MirroredAccess {
   readonly drift: "correct" | "report";
   /**
    * The names of the settings that are secrets. The list is sent with the mirror but is not part of its hash,
-   * because a site may have more secrets, or run an earlier release.
+   * because a site may have more secrets.
    */
   readonly fromFiles?: readonly string[];
 }
@@ -124,8 +124,7 @@ export const accessWithSitesSwapped = memoized(
 );
 
 /**
- * Leaves out the one-time drops that a command has ordered. Such a drop reaches the other site in the WAL. If
- * its declaration were copied too, a site with an earlier release would also drop later roles of that name.
+ * Leaves out the one-time drops that a command has ordered. Such a drop reaches the other site in the WAL.
  */
 const withoutOneTimeDrops = memoized((roles: Readonly<Record<string, RoleSpec>>) =>
   Object.fromEntries(Object.entries(roles).filter(([, { isOnce }]) => isOnce !== true)),

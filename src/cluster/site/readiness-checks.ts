@@ -155,12 +155,10 @@ function checkSeparateArchive(view: ReadinessView): CheckOutcome {
   if (theirs?.ok === false) return untested(theirs.error);
   if (theirs?.value.hasFile === true) return failedCheck(describeSharedArchive(ownName, otherName));
   if (theirs?.value.hasFile === false)
-    return theirs.value.usesPush !== true && results.some((each) => each.usesPush === true)
-      ? untested(`${otherName} runs a release before 0.6.0, which cannot find the test file`)
-      : {
-          state: "ready",
-          text: `${otherName} and ${ownName} have separate WAL archives, as a test file showed.`,
-        };
+    return {
+      state: "ready",
+      text: `${otherName} and ${ownName} have separate WAL archives, as a test file showed.`,
+    };
   const why =
     theirs === null ? `${ownName} could not write a test file` : `${otherName} has a custom archive_command`;
   return needs?.hasArchive === true ? untested(why) : null;
@@ -275,7 +273,7 @@ function checkLimits(view: ReadinessView): CheckOutcome {
     // A standby runs with the values that the WAL demands, whatever is configured, so the configured values
     // are checked too.
     const configuredTooLow = limitsBelow(configuredLimits, needs.limits)
-      .filter((name) => limitsBelow(configuredLimits, needs.wantedLimits ?? needs.limits).includes(name))
+      .filter((name) => limitsBelow(configuredLimits, needs.wantedLimits).includes(name))
       .map(
         (name) => `is set to ${name} = ${configuredLimits[name]}, and the primary has ${needs.limits[name]}`,
       );

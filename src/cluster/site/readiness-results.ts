@@ -71,7 +71,7 @@ export interface StorageTestResult {
   readonly hasFile?: boolean;
   /**
    * After `write`, true if the file was stored with pgBackRest's `archive-push`. After `seek`, true if the
-   * host can find such files, which releases before 0.6.0 cannot.
+   * host can find such files. The previous release reads it.
    */
   readonly usesPush?: boolean;
   /** Whether pgBackRest's repositories are encrypted. Absent if no repository was read. */

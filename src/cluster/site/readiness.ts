@@ -53,14 +53,11 @@ export interface HandoverRequirements {
   readonly hasBackups?: boolean;
   /** True if the primary site has a public key with which the cluster state is encrypted in backups. */
   readonly hasStateKey?: boolean;
-  /**
-   * The values that `limits` will have after a restart. This and the next fields are absent if the site runs
-   * release 0.4.0.
-   */
-  readonly wantedLimits?: Readonly<Record<string, number>>;
-  readonly certificates?: CertificateNeeds;
+  /** The values that `limits` will have after a restart. */
+  readonly wantedLimits: Readonly<Record<string, number>>;
+  readonly certificates: CertificateNeeds;
   /** The generation of the primary site's spec. */
-  readonly generation?: number;
+  readonly generation: number;
   /** The LSN before which WAL segments have vanished from the primary, as in its `EpochState`. */
   readonly doubtedLsn?: Lsn;
 }
@@ -101,7 +98,7 @@ export const WAL_LEVEL_OBJECTION =
 export interface Readiness {
   readonly objections: readonly string[];
   readonly notices: readonly string[];
-  /** The result of the readiness test. Absent if the site has none, or runs release 0.4.0. */
+  /** The result of the readiness test. Absent if the site has none. */
   readonly trial?: ReadinessTestResult;
 }
 

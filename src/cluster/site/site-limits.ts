@@ -48,7 +48,7 @@ export function siteLimitsOf(
 
 /**
  * Returns the other site's values of `max_connections` and the other `STANDBY_LIMITS`. Null if that site is
- * unresponsive, or runs a release that does not report them.
+ * unresponsive, or has not reported them.
  */
 export function otherSiteLimitsOf(link: LinkStatus | undefined): SiteLimits | null {
   return link?.heardAgoMs != null && link.heardAgoMs < SITE_TIMEOUT_MS ? (link.limits ?? null) : null;

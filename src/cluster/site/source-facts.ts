@@ -51,7 +51,7 @@ export interface SourceFacts {
   /** The directories of the source's tablespaces that this host cannot write. */
   readonly unwritable: readonly string[];
   readonly limits: Readonly<Record<StandbyLimit, number>>;
-  /** The size of the source's WAL segments. Absent if the supervisor runs an older release. */
+  /** The size of the source's WAL segments. Absent if the source's answer is not understood. */
   readonly segmentMb?: number;
   /** True if the source has data checksums or `wal_log_hints`, one of which `pg_rewind` needs. */
   readonly logsHints: boolean;

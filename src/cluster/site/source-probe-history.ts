@@ -37,8 +37,7 @@ export function withProbeResult(
 /**
  * Checks whether the host may be accepting writes. A server that refuses the login is running, but does not
  * reveal whether it is a primary. The supervisor labels such a refusal with FATAL, whatever the server's
- * language. A supervisor of a release before 0.6.0 passes on the server's own message, even that of a server
- * that is shutting down.
+ * language.
  */
 function mayAcceptWrites({ state, problem }: SourceHost): boolean {
   return state === "primary" || (state === "failed" && /FATAL: (?!.*shutting down)/.test(problem ?? ""));

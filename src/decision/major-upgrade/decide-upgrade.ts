@@ -205,7 +205,7 @@ function decideAfterChecks(view: ClusterView, upgrade: MajorUpgrade): ClusterDec
   const comparedMemberOf = (id: MemberId) => ({
     name: memberName(view.state, id),
     hasChecksums: hasChecksums(view.observations.get(id)?.status),
-    build: doneReportOf(view, upgrade, id, "check")?.facts?.build,
+    build: doneReportOf(view, upgrade, id, "check")?.facts?.build ?? {},
   });
   const comparison = compareMembers(to, comparedMemberOf(primaryId), standbyIds.map(comparedMemberOf));
   const objections = [...comparison.objections, ...objectionsTo(upgrade, participants)];

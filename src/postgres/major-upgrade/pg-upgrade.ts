@@ -133,9 +133,7 @@ export async function initdbLike(
 
 /** Returns the name of the bootstrap superuser with which `initdbLike` has created the new data. */
 export function superuserOfNewData({ workDirectory }: UpgradeRun): string {
-  const file = join(workDirectory, SUPERUSER_FILE);
-  // A supervisor of an earlier release writes no such file, and always uses `postgres`.
-  return existsSync(file) ? readFileSync(file, "utf8") : "postgres";
+  return readFileSync(join(workDirectory, SUPERUSER_FILE), "utf8");
 }
 
 /**

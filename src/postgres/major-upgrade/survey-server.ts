@@ -16,7 +16,7 @@ export interface LocalServer {
 }
 
 export interface ServerSurvey {
-  readonly facts: UpgradeFacts;
+  readonly facts: Omit<UpgradeFacts, "build">;
   readonly isPrimary: boolean;
   readonly extensions: readonly string[];
   /** The size of the system catalogs, which the upgrade creates anew, by the OID of their tablespace. */
@@ -105,7 +105,7 @@ export function superuserEnvironmentOf(server: LocalServer): Readonly<Record<str
 /** @throws {Error} with the message of `psql`. */
 export async function surveyServer(server: LocalServer): Promise<ServerSurvey> {
   const { databases, isPrimary, lastArchived, locks, ownSubscriptions, ...facts } = await queryJson<
-    UpgradeFacts &
+    Omit<UpgradeFacts, "build"> &
       Pick<ServerSurvey, "isPrimary" | "lastArchived" | "locks" | "ownSubscriptions"> & {
         databases: string[];
       }

@@ -71,7 +71,7 @@ async function probeHost(remote: RemoteAccess): Promise<HostProbe> {
   const address = `${host.includes(":") ? `[${host}]` : host}:${port}`;
   const answer = await askByReplicationProtocol(remote, IDENTIFY_COMMANDS);
   if (!answer.ok && LIBPQ_REFUSAL.test(answer.error.why)) {
-    // Members of every release recognize a running server by the word FATAL
+    // Members recognize a running server by the word FATAL
     // (`cluster/site/source-probe-history.ts`), so that word replaces the server's translated severity.
     const isRunning = await isAccepting({
       ...remote,

@@ -33,7 +33,7 @@ const FIRST_HISTORY_FILE = "00000002.history";
  */
 export async function checkArchive(
   job: UpgradeJob,
-  { archive }: UpgradeFacts,
+  { archive }: Pick<UpgradeFacts, "archive">,
   lastArchived: string | null,
 ): Promise<readonly string[]> {
   const { tool, archiveCommand, restoreCommand, to } = job.request;

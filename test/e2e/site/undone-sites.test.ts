@@ -1,10 +1,6 @@
 /** Major upgrades of two linked sites that are refused, undone, rolled back, or given up while the second site copies. */
 import { expect } from "bun:test";
-import { makeCluster } from "../../support/cluster-life.ts";
 import { describeStory } from "../../support/cluster-story.ts";
-import { installedBesideNewest } from "../../support/major-upgrade/upgraded-life.ts";
-import { releasedBinary } from "../../support/releases/released-binary.ts";
-import { RELEASE_0_4_0, whyNoHistory } from "../../support/releases/releases.ts";
 import {
   FROM,
   link,
@@ -15,7 +11,6 @@ import {
   untilSays,
   write,
 } from "../../support/site/sites-across-majors.ts";
-import { TwoSites } from "../../support/site/two-sites.ts";
 import { regex, wording } from "../../support/wording/wording.ts";
 
 describeStory("an upgrade of two sites that does not go through", sitesOf(2), (part) => {
@@ -102,28 +97,4 @@ describeStory(
       await untilSays(first, wording("is-only-here"));
     });
   },
-);
-
-describeStory(
-  "a second site of release 0.4.0",
-  () => {
-    const binaries = [undefined, releasedBinary(RELEASE_0_4_0)];
-    return new TwoSites(1, (hosts) => makeCluster(1, installedBesideNewest(FROM), hosts, binaries.shift()));
-  },
-  (part) => {
-    part("is a reason to refuse, also if it is named", async (sites) => {
-      await link(sites);
-      await sites.first.seen("the link works across releases", ({ site }) => site?.isStreaming === true);
-      const { stderr } = await sites.first.run(...UPGRADE, "--clone", "west");
-      expect(stderr).toContain(wording("has-not-finished-its-upgrade", "west"));
-    });
-
-    part("takes over and hands back all the same", async (sites) => {
-      for (const site of sites.sites) {
-        await site.command("site", "handover", "--yes");
-        expect((await sites.untilSettled()).name).toBe(sites.otherThan(site).name);
-      }
-    });
-  },
-  whyNoHistory(RELEASE_0_4_0),
 );

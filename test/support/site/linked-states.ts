@@ -3,7 +3,6 @@
 import { defined } from "../../../src/base/assert.ts";
 import type { ClusterId, TimelineId } from "../../../src/base/ids.ts";
 import type { Change } from "../../../src/cluster/command.ts";
-import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import type { SharedLimitValues } from "../../../src/cluster/observation.ts";
 import { STANDBY_LIMITS } from "../../../src/cluster/parameters/parameter-rules.ts";
 import { describeOwnSite } from "../../../src/cluster/site/exchange.ts";
@@ -28,8 +27,8 @@ interface Sites {
 }
 
 /** The first writes, and the second follows it and has copied its rules. */
-export function linkedStates(featureLevel = FEATURE_LEVEL): Sites {
-  const { first, second } = newlyLinkedStates(featureLevel);
+export function linkedStates(): Sites {
+  const { first, second } = newlyLinkedStates();
   const step = nextMirrorStep(second, mirrorOf(first));
   if (step === null) return { first, second };
   return {
@@ -39,11 +38,10 @@ export function linkedStates(featureLevel = FEATURE_LEVEL): Sites {
 }
 
 /** The second has just begun to follow the first, and has copied nothing yet. */
-export function newlyLinkedStates(featureLevel = FEATURE_LEVEL): Sites {
+export function newlyLinkedStates(): Sites {
   const formed = stateOf({
     clusterId: "00000000-0000-4000-8000-0000000000bb" as ClusterId,
     name: "west",
-    featureLevel,
     initialization: null,
     systemIdentifier: null,
     reign: null,
@@ -51,7 +49,6 @@ export function newlyLinkedStates(featureLevel = FEATURE_LEVEL): Sites {
   const first = after(
     stateOf({
       name: "east",
-      featureLevel,
       reign: reignOf({ lineage: { timeline: HISTORY.timeline, ancestors: [] } }),
     }),
     { kind: "add-link", linkId: LINK_ID, secret: "of-the-token", expiresAtMs: 5_000 },

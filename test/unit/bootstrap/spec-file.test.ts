@@ -14,7 +14,6 @@ import type { BootstrapRequest, HostSelfReport, SpecFileStatus } from "../../../
 import { SharedSecretCipher } from "../../../src/bootstrap/sealed.ts";
 import * as reader from "../../../src/cli/spec/read-spec.ts";
 import { apply } from "../../../src/cluster/apply.ts";
-import { isUnderstoodByAll } from "../../../src/cluster/feature-level.ts";
 import { describeOwnSite } from "../../../src/cluster/site/exchange.ts";
 import { decideCluster } from "../../../src/decision/decide-cluster.ts";
 import { readBootstrapPlan } from "../../../src/host/members/read-plan.ts";
@@ -125,11 +124,10 @@ describe("a shared secret", () => {
     expect([kindOf(unlinked, "two"), kindOf(unlinked, "three")]).toEqual(["refused", "link"]);
   });
 
-  test("links only to the named cluster, with a primary and a finished upgrade", () => {
+  test("links only to the named cluster, with a primary", () => {
     expect(kindOf({ ...east, reign: null })).toBe("later");
-    for (const other of [{ name: "north" }, { featureLevel: 6 }, { isDrill: true } as const])
+    for (const other of [{ name: "north" }, { isDrill: true } as const])
       expect(kindOf({ ...east, ...other })).toBe("refused");
-    expect(isUnderstoodByAll({ featureLevel: 6 }, add)).toBe(false);
   });
 
   test("opens only the link's question, and shows an empty site only if that names this cluster", async () => {

@@ -9,9 +9,10 @@ import { err, ok } from "../../../../src/base/result.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change, Command } from "../../../../src/cluster/command.ts";
 import type { RaftStatus } from "../../../../src/cluster/consensus.ts";
-import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
+import { FEATURE_LEVEL, OLDER_RELEASE_REMEDY, OLDEST_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { changesFromMessage, siteMessageOf } from "../../../../src/cluster/site/exchange.ts";
 import { mirrorHashOf, mirrorOf } from "../../../../src/cluster/site/mirror.ts";
+import { isOlderSiteLevel } from "../../../../src/cluster/site/older-site.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { commandOf } from "../../../support/applied-commands.ts";
 import { CountingClock } from "../../../support/counting-clock.ts";
@@ -53,12 +54,11 @@ function linked(own: ClusterState, theirs: ClusterState) {
       const isDead = other.dead.has(address);
       await clock.sleep(isDead ? deadlineMs : 1);
       if (isDead) return err({ why: "no answer in time", isRefusal: false });
-      other.state = after(
-        other.state,
-        ...changesFromMessage(defined(other.state.link, "linked"), request, other.state.featureLevel),
-      );
+      other.state = after(other.state, ...changesFromMessage(defined(other.state.link, "linked"), request));
       const raft = { role: address === other.leader ? "leader" : "follower", isReady: true };
       const word = defined(siteMessageOf({ state: other.state, observations: new Map(), raft }), "linked");
+      if (isOlderSiteLevel(word.featureLevel))
+        return err({ why: "too old", isRefusal: false, olderAnswer: word });
       return ok({ ...word, ...(request.wantsMirror === true ? { mirror: mirrorOf(other.state) } : {}) });
     },
     newId: () => `id-${committed.length}`,
@@ -135,25 +135,47 @@ test("the following site copies a new role and new addresses, under the other si
   expect(site.committed.map(({ change }) => change.kind)).toEqual(["update-link", "mirror-site"]);
 });
 
-test.each([
-  [7, undefined],
-  [8, ["app.jwt"]],
-])(
-  "at feature level %d the following site copies a setting from a file, and notes as secret: %j",
-  async (level, noted) => {
-    await using site = linked({ ...second, featureLevel: level }, first);
-    const declares = { roles: { app: { settings: { "app.jwt": "hush" } } } };
-    const { generation, spec } = first;
-    site.other.state = after(
-      { ...first, featureLevel: 8 },
-      { kind: "change-spec", generation, spec, declares, fromFiles: ["app.jwt"] },
-    );
-    await site.clock.pass(4_500);
-    expect(site.consensus.state.spec.declared?.roles).toMatchObject(declares.roles);
-    expect<unknown>(site.consensus.state.fromFiles).toEqual(noted);
-    expect(mirrorHashOf(site.consensus.state)).toBe(mirrorHashOf(site.other.state));
-  },
-);
+test("the following site copies a setting from a file, and notes it as secret", async () => {
+  await using site = linked(second, first);
+  const declares = { roles: { app: { settings: { "app.jwt": "hush" } } } };
+  const { generation, spec } = first;
+  site.other.state = after(first, {
+    kind: "change-spec",
+    generation,
+    spec,
+    declares,
+    fromFiles: ["app.jwt"],
+  });
+  await site.clock.pass(4_500);
+  expect(site.consensus.state.spec.declared?.roles).toMatchObject(declares.roles);
+  expect<unknown>(site.consensus.state.fromFiles).toEqual(["app.jwt"]);
+  expect(mirrorHashOf(site.consensus.state)).toBe(mirrorHashOf(site.other.state));
+});
+
+test("an older site is refused, changes nothing, and is followed again once it is upgraded", async () => {
+  await using site = linked(second, first);
+  const changes = { roles: { app: { login: true } } };
+  const declared = after(first, { kind: "declare", generation: first.generation, changes });
+  site.other.state = { ...declared, featureLevel: OLDEST_LEVEL - 1 };
+  await site.clock.pass(60_000);
+  expect(site.loop.status).toMatchObject({
+    isOlder: true,
+    problem: expect.stringContaining(OLDER_RELEASE_REMEDY),
+  });
+  expect(site.committed).toEqual([]);
+  site.other.state = { ...site.other.state, featureLevel: OLDEST_LEVEL };
+  await site.clock.pass(2_500);
+  expect(site.loop.status).toMatchObject({ problem: null, featureLevel: OLDEST_LEVEL });
+  expect(site.consensus.state.spec.declared?.roles?.["app"]?.login).toBe(true);
+});
+
+test("the promotion of an older site still leaves only one primary", async () => {
+  const link = defined(second.link, "linked");
+  const promoted = { ...second, link: { ...link, own: { ...link.own, tookAt: 2 } } };
+  await using site = linked(first, { ...promoted, featureLevel: OLDEST_LEVEL - 1 });
+  await site.clock.pass(1_500);
+  expect([site.loop.status?.isOlder, site.consensus.state.reign]).toEqual([true, null]);
+});
 
 test("a link that nobody has used goes when its token expires", async () => {
   const invited = after(stateOf(), {

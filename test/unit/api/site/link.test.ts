@@ -80,6 +80,7 @@ test("a token can be tried, works once, and not after its time", async () => {
   const introduce = ({ post }: ReturnType<typeof invited>, isTrial: boolean) =>
     post("/v1/site/introduction", credentialOf({ secret }, false), {
       site: describeOwnSite(second),
+      featureLevel: second.featureLevel,
       isTrial,
     });
   expect((await read<ProblemDocument>(await introduce(invited(1), true))).code).toBe("token-expired");

@@ -1,6 +1,5 @@
 import { expect, test } from "bun:test";
 import { describeMixedChecksums } from "../../../../src/api/status/describe-checksums.ts";
-import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import type { UpgradeFacts } from "../../../../src/cluster/major-upgrade/major-upgrade.ts";
 import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
 import { decideUpgrade } from "../../../../src/decision/major-upgrade/decide-upgrade.ts";
@@ -9,7 +8,6 @@ import { regex, wording } from "../../../support/wording/wording.ts";
 
 interface Host {
   readonly lacksChecksums?: true;
-  readonly featureLevel?: number;
   readonly facts?: Pick<UpgradeFacts, "build">;
 }
 
@@ -19,13 +17,9 @@ const STEP = { operationId: "op-up", epoch: epoch(1) };
 
 /** Both hosts have done their checks. */
 function viewOf(m1: Host, m2: Host) {
-  const seen = (
-    kind: "primary" | "standby",
-    { featureLevel = FEATURE_LEVEL, facts = catalog("1"), ...own }: Host,
-  ) => ({
+  const seen = (kind: "primary" | "standby", { facts = catalog("1"), ...own }: Host) => ({
     postgres: kind === "primary" ? primary(1, ["m2"], own) : standby(own),
     more: {
-      featureLevel,
       upgrade: {
         ...STEP,
         step: "check",
@@ -50,36 +44,6 @@ test.each<[string, Host, Host, RegExp]>([
   ],
   ["only the standby has them", LACKING, {}, regex`"stopping".*${wording("loses-its-data-checksums", "m2")}`],
   [
-    "an earlier supervisor hides nothing",
-    {},
-    { ...LACKING, facts: {} },
-    regex`"undoing".*${wording("has-no-data-checksums", "m2")}`,
-  ],
-  [
-    "an earlier supervisor",
-    {},
-    { facts: {} },
-    regex`"stopping".*${wording("on-supervisor-of-earlier-release", "m2")}`,
-  ],
-  [
-    "the primary's earlier supervisor",
-    { facts: {} },
-    {},
-    regex`"stopping".*${wording("of-has-not-tried-schema", "m1")}`,
-  ],
-  [
-    "an earlier standby",
-    {},
-    { featureLevel: 6 },
-    regex`"stopping".*${wording("of-and-are-not-compared", "m2", "m1")}`,
-  ],
-  [
-    "an earlier primary",
-    { featureLevel: 6 },
-    LACKING,
-    regex`"stopping".*${wording("of-and-are-not-compared", "m2", "m1")}`,
-  ],
-  [
     "another build",
     {},
     { facts: catalog("2") },
@@ -95,5 +59,5 @@ test("status tells only of checksums that are known to differ", () => {
     return describeMixedChecksums(snapshot as unknown as ClusterSnapshot).map(({ text }) => text);
   };
   expect(texts({}, LACKING)).toEqual([expect.stringContaining(wording("data-checksums", "m1", "m2"))]);
-  expect([...texts({}, {}), ...texts(LACKING, LACKING), ...texts({ featureLevel: 6 }, LACKING)]).toEqual([]);
+  expect([...texts({}, {}), ...texts(LACKING, LACKING)]).toEqual([]);
 });

@@ -5,14 +5,12 @@ import { readFileSync } from "node:fs";
 import { CustomTlsManager } from "../../../../src/agent/identity/custom-tls-manager.ts";
 import { readSnapshot } from "../../../../src/api/http/read-snapshot.ts";
 import { describePoolerProblems } from "../../../../src/api/pooler/describe-pooler.ts";
-import { requireSharedPassword } from "../../../../src/api/site/link-follow.ts";
 import { defined } from "../../../../src/base/assert.ts";
 import type { Epoch } from "../../../../src/base/ids.ts";
 import { ok } from "../../../../src/base/result.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import { asDrill, settingsForbiddenInDrill } from "../../../../src/cluster/backup/drill.ts";
 import type { Change, Command } from "../../../../src/cluster/command.ts";
-import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import type { CertificatesStatus } from "../../../../src/cluster/identity/certificates-status.ts";
 import { NO_CUSTOM_TLS } from "../../../../src/cluster/identity/custom-tls.ts";
 import { objectionsTo } from "../../../../src/cluster/major-upgrade/judge-checks.ts";
@@ -46,10 +44,14 @@ import {
 
 const serving = stateOf();
 const formed = stateOf({ initialization: null, systemIdentifier: null, reign: null });
-/** Each takes the other for a site of release 0.4.0. */
-const oldSites = linkedStates(6);
-const writer = { ...oldSites.first, featureLevel: FEATURE_LEVEL };
-const follower = { ...oldSites.second, featureLevel: FEATURE_LEVEL };
+/** A site whose record of the other one was stored without `sharesPassword`. */
+function beforeAgreement(state: ClusterState): ClusterState {
+  const link = defined(state.link, "it is linked");
+  const { sharesPassword: _, ...other } = defined(link.other, "the link is used");
+  return { ...state, link: { ...link, other } };
+}
+const writer = beforeAgreement(linkedStates().first);
+const follower = beforeAgreement(linkedStates().second);
 
 const CERTIFY: Change = { kind: "ask-password", memberId: M1, isAsked: true };
 const POOL: Change = { kind: "note-pooler", memberId: M1, hasPooler: true };
@@ -153,12 +155,12 @@ const TRIES: Readonly<Record<string, readonly [Try, Try]>> = {
   "own certificates | a linked site of an older release": [
     async () => {
       for (const site of [writer, follower])
-        expect(await startCertified(site)).toEqual({ isUsed: false, why: expect.stringContaining("0.4.0") });
+        expect(await startCertified(site)).toEqual({
+          isUsed: false,
+          why: expect.stringContaining("has not agreed"),
+        });
     },
     () => {
-      const certified = accepted(formed, CERTIFY);
-      expect(() => requireSharedPassword(certified, describeOwnSite(oldSites.first))).toThrow("0.4.0");
-      expect(() => requireSharedPassword(certified, describeOwnSite(writer))).not.toThrow();
       const together = { ...accepted(follower, CERTIFY), operations: [] };
       const linkId = together.link?.id ?? "";
       const upgraded = accepted(together, { kind: "update-link", linkId, other: describeOwnSite(writer) });
@@ -224,7 +226,7 @@ const TRIES: Readonly<Record<string, readonly [Try, Try]>> = {
   "a major upgrade from 15 or 16 | logical slots and subscriptions": [
     () => {
       const slots = [{ name: "cdc", isActive: true, lagBytes: 0 }];
-      const primary = { slots, subscriptions: ["feed"], archive: "none" } as const;
+      const primary = { slots, subscriptions: ["feed"], archive: "none", build: {} } as const;
       expect(objectionsTo(PLAN, { primary, standbys: [], declaredSlots: [] })).toEqual([
         expect.stringMatching(/cdc.*feed.*--give-up-replication/),
       ]);

@@ -2,7 +2,6 @@ import { describe, expect, test } from "bun:test";
 import type { ClusterId } from "../../../../src/base/ids.ts";
 import type { ChangeOf } from "../../../../src/cluster/applied.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
-import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { updateSiteAfterAppointment } from "../../../../src/cluster/site/apply-following.ts";
 import { describeOwnSite } from "../../../../src/cluster/site/exchange.ts";
 import { unansweredOfferOf } from "../../../../src/cluster/site/link.ts";
@@ -132,12 +131,12 @@ test("a site that gives way does not take the other's timeline for its own of th
 });
 
 test("a site that gives way trusts no timeline whose mark is no longer kept", () => {
-  const sharedAfter = (promotions: number, featureLevel = FEATURE_LEVEL) => {
+  const sharedAfter = (promotions: number) => {
     const ends = [50, 100, ...Array.from({ length: promotions }, (_, at) => 110 + at)];
     const marks = ends.map((_, at) => ({ timeline: timeline(at + 2), mark: `ours ${at}` }));
     const own = historyWithFingerprints(history(ends), marks.slice(-FINGERPRINTS_MAX));
     const site = secondSite(null, { address: null, history: own });
-    const told = changed({ ...site, featureLevel }, hear({ tookAt: 3, tookFrom: timeline(4) }));
+    const told = changed(site, hear({ tookAt: 3, tookFrom: timeline(4) }));
     const theirs = history([50, 100, 105]);
     const state = changed(told, {
       kind: "record-source",
@@ -151,23 +150,16 @@ test("a site that gives way trusts no timeline whose mark is no longer kept", ()
     timeline(3),
     timeline(1),
   ]);
-  // Members of 0.4.0 apply the same entry.
-  expect(sharedAfter(FINGERPRINTS_MAX, 6)).toBe(timeline(3));
 });
 
 test("a promoted site tells the marks that its WAL may no longer show", () => {
-  const promotedWith = (featureLevel: number, sharesPassword?: true) => {
+  const promotedWith = (sharesPassword?: true) => {
     const site = secondSite();
     const link = { ...site.link, other: { ...site.link?.other, sharesPassword } };
-    return changed({ ...site, link, featureLevel } as ClusterState, FORCE, appointment(1)).link?.own
-      .tookMarks;
+    return changed({ ...site, link } as ClusterState, FORCE, appointment(1)).link?.own.tookMarks;
   };
   const two = (mark: string) => [{ timeline: timeline(2), mark }];
-  expect([promotedWith(7, true), promotedWith(7), promotedWith(6, true)]).toEqual([
-    two("two"),
-    undefined,
-    undefined,
-  ]);
+  expect([promotedWith(true), promotedWith()]).toEqual([two("two"), undefined]);
   const sharedWith = (mark: string) => {
     const site = secondSite(null, { address: null });
     const told = changed(site, hear({ tookAt: 3, tookFrom: timeline(2), tookMarks: two(mark) }));
@@ -248,11 +240,8 @@ describe("a promoted site tells which of its timelines are the other's", () => {
       { timeline: timeline(1), epoch: epoch(1) },
       { timeline: timeline(2), epoch: epoch(0) },
     ];
-    const marksAt = (featureLevel: number) => {
-      const state = { ...site, featureLevel, link: { ...site.link, marks: [own] } } as ClusterState;
-      return changed(state, FORCE, { ...appointment(1), timelines } as Change).link?.marks;
-    };
-    expect([marksAt(6), marksAt(7)]).toEqual([[], [own]]);
+    const state = { ...site, link: { ...site.link, marks: [own] } } as ClusterState;
+    expect(changed(state, FORCE, { ...appointment(1), timelines } as Change).link?.marks).toEqual([own]);
   });
 
   test("fewer, after a failover that goes back behind the takeover", () => {

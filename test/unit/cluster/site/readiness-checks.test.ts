@@ -5,6 +5,7 @@ import { err, ok } from "../../../../src/base/result.ts";
 import { byPreference, preferenceOf } from "../../../../src/cluster/failover/preference.ts";
 import type { CustomTlsInUse } from "../../../../src/cluster/identity/custom-tls.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
+import { certificateNeedsOf } from "../../../../src/cluster/site/certificate-check.ts";
 import { databaseProblemKey, type HandoverRequirements } from "../../../../src/cluster/site/readiness.ts";
 import { type ReadinessView, readinessChecksOf } from "../../../../src/cluster/site/readiness-checks.ts";
 import {
@@ -23,6 +24,9 @@ const NEEDS: HandoverRequirements = {
   history: HISTORY,
   lsn: STANDBY.receivedLsn,
   limits: { max_connections: 100 },
+  wantedLimits: { max_connections: 100 },
+  certificates: certificateNeedsOf([]),
+  generation: 1,
   libraries: [],
   troubles: [],
   mirrorHash: "",
@@ -174,9 +178,8 @@ test.each<[string, Given, string]>([
     { storage: { archive: TAKEN }, state: { ...second, link: null } },
     "untried",
   ],
-  ["the writer is too old to find the file", { storage: PUSHED, theirs: ok({ hasFile: false }) }, "untried"],
   [
-    "the writer could have found it",
+    "the writer has not found the file",
     { storage: PUSHED, theirs: ok({ hasFile: false, usesPush: true }) },
     "ready",
   ],

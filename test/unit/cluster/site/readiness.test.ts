@@ -3,6 +3,7 @@ import { expect, test } from "bun:test";
 import type { Epoch } from "../../../../src/base/ids.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
+import { certificateNeedsOf } from "../../../../src/cluster/site/certificate-check.ts";
 import { mirrorHashOf } from "../../../../src/cluster/site/mirror.ts";
 import { type HandoverRequirements, objectionsToHandover } from "../../../../src/cluster/site/readiness.ts";
 import { HISTORY, limitsOf, linkedStates } from "../../../support/site/linked-states.ts";
@@ -17,6 +18,9 @@ const NEEDS: HandoverRequirements = {
   history: HISTORY,
   lsn: STANDBY.receivedLsn,
   limits: { max_connections: 100 },
+  wantedLimits: { max_connections: 100 },
+  certificates: certificateNeedsOf([]),
+  generation: 1,
   libraries: ["auto_explain"],
   troubles: [],
   mirrorHash: mirrorHashOf(first),

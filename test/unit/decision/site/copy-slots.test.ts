@@ -87,7 +87,6 @@ describe("the head of a site that follows", () => {
       head(following, undefined),
       head(following, OFFERING, "own"),
       head(following, OFFERING, "copies", { avoidsSlot: true }),
-      head({ ...following, featureLevel: 6 }, OFFERING),
     ])
       expect(slotOf(view)).toBeUndefined();
   });
@@ -257,9 +256,9 @@ describe("the writing site", () => {
 });
 
 describe("a failover that accepts a loss", () => {
-  const lose = (featureLevel: number, more = {}) =>
+  const lose = (more = {}) =>
     changed(
-      clusterState({ featureLevel, ...more }),
+      clusterState(more),
       { kind: "fence", epoch: epoch(1), reason: "postmaster-died", preferredId: null },
       {
         kind: "accept-loss",
@@ -271,19 +270,19 @@ describe("a failover that accepts a loss", () => {
       appointment(1),
     );
 
-  test("pauses subscriptions from level 7 on", () => {
-    expect([lose(6).restorePause, lose(7).restorePause?.reason]).toEqual([undefined, "accepted-loss"]);
+  test("pauses subscriptions", () => {
+    expect(lose().restorePause?.reason).toBe("accepted-loss");
   });
 
   test("keeps the slots that the pause before was to drop", () => {
     const restorePause = { epoch: epoch(1), atMs: 5, declared: [], slots: ["cdc"] };
-    const once = lose(7, { restorePause }).restorePause;
-    for (const pause of [once, lose(7, { restorePause: once }).restorePause])
+    const once = lose({ restorePause }).restorePause;
+    for (const pause of [once, lose({ restorePause: once }).restorePause])
       expect(pause).toMatchObject({ reason: "accepted-loss", slots: ["cdc"], slotsSinceMs: 5 });
   });
 
   test("holds their workers on every primary whose data lacks the pause", () => {
-    const state = lose(7);
+    const state = lose();
     const holds = (pauseDone: string, tellsHeadway = true) =>
       primarySettings(memberView({ state, postgres: standby({ pauseDone }), tellsHeadway })).holdsWorkers;
     expect(holds("guacamole_restored_1_1")).toBe(true);

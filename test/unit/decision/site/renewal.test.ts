@@ -10,7 +10,6 @@ import type { Change } from "../../../../src/cluster/command.ts";
 import { formerArchiveRiskOf } from "../../../../src/cluster/major-upgrade/former-archives.ts";
 import type { PostgresStatus } from "../../../../src/cluster/observation.ts";
 import { parametersOf } from "../../../../src/cluster/parameters/parameters.ts";
-import { changesFromMessage, siteMessageOf } from "../../../../src/cluster/site/exchange.ts";
 import {
   differingSiteDataOf,
   standbySiteRollbackWindowOf,
@@ -238,15 +237,6 @@ describe("afterwards", () => {
       wording("may-have-commits"),
     );
   });
-});
-
-test("a site below the level stores nothing of an upgrade, and a link at that level refuses one", () => {
-  const speaker = { state: UPGRADED, observations: new Map(), raft: { role: "follower", isReady: true } };
-  const [link, word] = [defined(SECOND.link, "linked"), defined(siteMessageOf(speaker), "linked")];
-  expect([changesFromMessage(link, word, 6).length, changesFromMessage(link, word, 7).length]).toEqual([
-    0, 1,
-  ]);
-  expect(refusalOf({ ...FIRST, featureLevel: 6 }, defined(upgradeSteps(0)[0], "it begins"))).not.toBeNull();
 });
 
 test("however reports are delayed, no site's data goes during a way back or after a promotion", () => {
