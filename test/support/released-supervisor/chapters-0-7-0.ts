@@ -28,6 +28,8 @@ export async function converseAsOf070(talk: Conversation): Promise<void> {
   assertWalOnDisk(primary);
   await primary.askUntil(LOOK, has("look.access.isPartial", true));
   talk.scene("WAL on its own disk, and first rules with a line that PostgreSQL rejects", primary);
+  // The answer has the id of the data, which the supervisor writes a moment after the promotion.
+  await primary.askUntil(LOOK, (response) => at(response, "look.promises.dataId") !== undefined);
   await primary.ask({ kind: "describe-host", major: null, directories: [], skipsDatabases: true });
 
   await aboutPooler(talk, primary);
