@@ -379,7 +379,6 @@ export const WITHOUT_SAMPLE: Readonly<Record<string, readonly string[]>> = {
     "POST /v1/members",
     "POST /v1/members/join",
     "POST /v1/recover",
-    "POST /v1/cluster/takeover",
   ],
   "It is a step between two clusters, and no route reads it back.": [
     "POST /v1/site/link",

@@ -5,13 +5,7 @@
 import { isSameJson } from "../../base/json-hash.ts";
 import { err } from "../../base/result.ts";
 import { DESCRIBE_HOST } from "../../cluster/adopt/calls.ts";
-import type {
-  AdoptionChoices,
-  AdoptionHost,
-  AdoptionInput,
-  HostFacts,
-  HostQuestion,
-} from "../../cluster/adopt/host.ts";
+import type { AdoptionChoices, AdoptionHost, AdoptionInput, HostFacts } from "../../cluster/adopt/host.ts";
 import { type AdoptionPlan, planAdoption } from "../../cluster/adopt/plan.ts";
 import { dataRequirementsOf } from "../../cluster/adopt/prerequisites.ts";
 import { describeFault } from "../../cluster/hba/access-test-result.ts";
@@ -39,13 +33,12 @@ export interface PlannedAdoption {
  * returned as an obstacle.
  * @throws {ApiProblem} 409 with the reason, if the server on `member` cannot be read, or is still being read.
  */
-export async function collectHostFacts(
+async function collectHostFacts(
   ports: ApiPorts,
   member: Member,
   choices: AdoptionChoices,
-  depth: Pick<HostQuestion, "skipsDatabases"> = {},
 ): Promise<{ readonly adoption: AdoptionInput; readonly unansweredObstacles: readonly string[] }> {
-  const primaryAnswer = await ports.ask(member.id, DESCRIBE_HOST, { major: null, directories: [], ...depth });
+  const primaryAnswer = await ports.ask(member.id, DESCRIBE_HOST, { major: null, directories: [] });
   if (!primaryAnswer.ok) throw adoptionRefusal(member, primaryAnswer.error);
   const { server, isStillReading } = primaryAnswer.value;
   if (!server.ok && isStillReading)

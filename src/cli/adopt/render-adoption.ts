@@ -38,7 +38,7 @@ export function renderExistingServer(server: ExistingServerDocument): string {
 }
 
 /** Renders what changes, and what an operator has to know or do. */
-export function renderPlan({ changes, warnings, toDo, obstacles }: Plan): string {
+function renderPlan({ changes, warnings, toDo, obstacles }: Plan): string {
   const byMember = [...Map.groupBy(changes, ({ member }) => member)].sort(([a], [b]) =>
     (a ?? "").localeCompare(b ?? ""),
   );

@@ -1,7 +1,4 @@
-/**
- * What is read from a PostgreSQL that was running before guacamole was installed. Members of release 0.3.0
- * read this structure too.
- */
+/** What is read from a PostgreSQL that was running before guacamole was installed. */
 
 import type { ServerSetting } from "../parameters/server-settings.ts";
 

@@ -42,7 +42,7 @@ export interface HostFacts {
   readonly former: FormerStartMethods;
   /**
    * True if an adoption has already installed the settings that make a start without guacamole fail
-   * (`start-guard.ts`).
+   * (`start-guard.ts`). Only members of the previous release read it.
    */
   readonly isGuarded: boolean;
   /**
@@ -54,7 +54,7 @@ export interface HostFacts {
    * guacamole.
    */
   readonly lostEnvironment: readonly string[];
-  /** The target of the link `pg_wal`. Absent if it is no link, or if the supervisor is of an older release. */
+  /** The target of the link `pg_wal`. Absent if it is no link. */
   readonly walDirectory?: string;
   /** The settings that guacamole will apply on this host. The member adds them to its supervisor's answer. */
   readonly own?: PlannedHostSettings;
@@ -87,7 +87,7 @@ export interface DataRequirements {
 export const READING_WAIT_MS_MAX = 20_000;
 
 export interface HostQuestion extends DataRequirements {
-  /** Set if the server's databases need not be read. Releases before 0.7.0 ignore this field. */
+  /** Set if the server's databases need not be read. */
   readonly skipsDatabases?: true;
 }
 

@@ -206,10 +206,7 @@ function mergeCommonChanges(
  * Returns a warning that lists the values in a server's files that are not in effect, and are therefore not
  * adopted.
  */
-export function pendingValuesWarning(
-  member: string,
-  pending: ExistingServer["pending"] = [],
-): readonly string[] {
+function pendingValuesWarning(member: string, pending: ExistingServer["pending"] = []): readonly string[] {
   const list = pending
     .filter(({ name }) => whyManagedByGuacamole(name) === null)
     .map(({ name, value }) => `${name} = ${displayedSetting(name, value)}`);

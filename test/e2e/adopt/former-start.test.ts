@@ -1,11 +1,8 @@
 /** Data that was taken over takes no writes when it is started as before, and everything else can still be done with it. */
-import { afterAll, expect } from "bun:test";
+import { expect } from "bun:test";
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { ReleaseResult } from "../../../src/cli/adopt/released.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
-import { connectSupervisor } from "../../../src/supervisor/socket/client.ts";
-import { statePaths } from "../../../src/supervisor/state-directory.ts";
 import {
   asPostgres,
   formerLogOf,
@@ -17,20 +14,9 @@ import {
   tryAsPostgres,
 } from "../../support/adopt/former-server.ts";
 import { PGBACKREST, pgbackrest } from "../../support/backup/backup-tools.ts";
-import {
-  type ClusterLife,
-  describeLife,
-  makeCluster,
-  newestPostgres,
-  socketOf,
-} from "../../support/cluster-life.ts";
+import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
 import { nextPort } from "../../support/ports-in-turn.ts";
-import { patientClock } from "../../support/postgres/postgres-clock.ts";
-import { InstalledBinary, testedRelease } from "../../support/releases/installed-binary.ts";
-import { releasedBinary } from "../../support/releases/released-binary.ts";
-import { RELEASE_0_3_0, whyNoHistory } from "../../support/releases/releases.ts";
-import { commandOf, postmastersOf, stopMember } from "../../support/releases/upgrade-steps.ts";
-import { runBinary, testedBinary } from "../../support/tested-binary.ts";
+import { stopMember } from "../../support/releases/upgrade-steps.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 /** Its host dies while it is the primary, and only its former service comes back. */
@@ -192,70 +178,4 @@ describeLife(
     });
   },
   PGBACKREST.refusal,
-);
-
-const installed = new InstalledBinary(testedBinary());
-afterAll(() => installed.remove());
-
-async function moveTo(life: ClusterLife, binary: string, release: string): Promise<void> {
-  installed.replace(binary);
-  for (const member of life.cluster.members) {
-    await stopMember(member);
-    await life.cluster.start(member);
-    await life.untilOfRelease(member, release);
-    await life.untilWhole();
-  }
-}
-
-describeLife(
-  `data that ${RELEASE_0_3_0.version} took over`,
-  () => {
-    installed.replace(releasedBinary(RELEASE_0_3_0));
-    return makeCluster(3, newestPostgres(), undefined, installed.path);
-  },
-  (part) => {
-    const old = (...args: readonly string[]) => runBinary(releasedBinary(RELEASE_0_3_0), ...args);
-
-    part("gets the guard beside its running server", async (life) => {
-      const m1 = await startWithRows(life);
-      await life.form("orders");
-      await life.until(
-        "it is taken over",
-        async () => (await old("adopt", "m1", "--yes", "--socket", socketOf(m1))).exitCode === 0,
-      );
-      await life.untilWhole();
-      const postmasters = postmastersOf(life);
-      await moveTo(life, testedBinary(), await testedRelease());
-      for (const { dataDirectory } of life.cluster.members) {
-        const client = await connectSupervisor({
-          socketPath: statePaths(dataDirectory).socketFile,
-          clock: patientClock,
-        });
-        if (!client.ok) throw new Error(client.error);
-        expect(await client.value.request({ kind: "close-former-ways" })).toMatchObject({
-          ok: true,
-        });
-        client.value.close();
-      }
-      expect(postmastersOf(life)).toEqual(postmasters);
-      await expectNoSecondPrimary(life, m1);
-    });
-
-    part("runs under that release again, which fails it over and lets it go", async (life) => {
-      await moveTo(life, releasedBinary(RELEASE_0_3_0), `${RELEASE_0_3_0.version} (${RELEASE_0_3_0.commit})`);
-      await life.startWriting();
-      await expectNoSecondPrimary(life, await life.primary());
-      await life.expectNothingLost();
-      expect((await life.now()).members.flatMap(({ pendingRestart }) => pendingRestart)).toEqual([]);
-      const primary = await life.primary();
-      await commandOf(RELEASE_0_3_0, life, "pause", "--reason", "back to plain PostgreSQL");
-      await stopMember(primary);
-      const { stdout } = await old("release", "--config", primary.configPath, "--yes", "--output", "json");
-      const [program = "", ...args] = (JSON.parse(stdout) as ReleaseResult).startCommand.split(" ");
-      asPostgres(life, primary, program, ...args);
-      expect(await life.sql(primary, "INSERT INTO kept VALUES (0) RETURNING id")).toBe("0");
-      asPostgres(life, primary, "pg_ctl", "-D", primary.dataDirectory, "stop");
-    });
-  },
-  whyNoHistory(RELEASE_0_3_0),
 );

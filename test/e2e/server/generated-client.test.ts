@@ -81,11 +81,10 @@ describeLife(
       }
       expect(reads.length).toBeGreaterThan(70);
       expect(reads.filter(({ name }) => !api.answers.seen.has(name))).toEqual([]);
-      // This cluster has no retention, has taken no server over, has no shared secret and no other site, and is not from a backup.
+      // This cluster has no retention, has no shared secret and no other site, and is not from a backup.
       // A token has no session, and the operation is no search of the WAL.
       expect(refused.toSorted()).toEqual([
         "/v1/backups/expiry",
-        "/v1/cluster/takeover",
         "/v1/console/session",
         "/v1/members/meet",
         "/v1/recover",

@@ -288,7 +288,6 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
       "try-access": () => ok({ kind: "good", version: "15.18" }),
       "describe-host": (id) => ok(hostFactsOf(id === M1 ? fake.existing : err("no PostgreSQL runs there"))),
       "describe-machine": (id) => (id === M3 ? err("m3 does not answer") : ok(MACHINE)),
-      "close-former-ways": () => ok({}),
       reload: (id) => (id === M3 ? err("m3 does not answer") : ok({})),
       "list-forks": (id) => (id === M3 ? err("m3 does not answer") : ok(fake.forks)),
       "read-settings": () => err("no server here"),

@@ -130,8 +130,6 @@ const NEEDS: Readonly<Record<string, AccessRequirement>> = {
   "patch /v1/members/{name}": "operator",
   "get /v1/members/{name}/forks": "viewer",
   "get /v1/members/{name}/existing-server": "admin",
-  "get /v1/cluster/takeover": "admin",
-  "post /v1/cluster/takeover": "admin",
   "post /v1/members/{name}/reinitialize": "operator",
   "post /v1/members/{name}/voter": "operator",
   "post /v1/members/{name}/restart": "operator",

@@ -24,7 +24,6 @@ test("only these writes are actions, which see to a repeated request themselves"
     // Two commands.
     "PATCH /v1/members/:name",
     // Repeating them is harmless.
-    "POST /v1/cluster/takeover",
     "POST /v1/notifications/test",
     "POST /v1/members/:name/reload",
     "POST /v1/pooler/reconnect",
