@@ -290,7 +290,7 @@ export async function readSettings(
   { database, major }: SuperuserLoginInfo,
   names: readonly string[] | null,
   untilMs: number,
-): Promise<Omit<ServerSettings, "takenOut">> {
+): Promise<Omit<ServerSettings, "takenOut" | "rewritten">> {
   const target = { ...options, user: SUPERUSER, database };
   try {
     // The session starts with the settings that any client gets. Only those that would break the query are
@@ -314,7 +314,7 @@ async function readSettingsAndClose(
   sql: postgres.Sql,
   names: readonly string[] | null,
   untilMs: number,
-): Promise<Omit<ServerSettings, "takenOut">> {
+): Promise<Omit<ServerSettings, "takenOut" | "rewritten">> {
   try {
     const parameters = [names === null ? null : JSON.stringify(names)];
     for (const setting of SETTINGS_QUERY_OVERRIDES)

@@ -763,7 +763,7 @@ export class Probe {
   async settings(
     names: readonly string[] | null,
     deadlineMs: number,
-  ): Promise<Omit<ServerSettings, "takenOut">> {
+  ): Promise<Omit<ServerSettings, "takenOut" | "rewritten">> {
     requireLoginsUnblocked(this.home);
     return readSettings(this.#options, this.home, names, this.#options.clock.nowMs() + deadlineMs);
   }

@@ -11,7 +11,6 @@ import { changeToSpec, type PreparedChange } from "../http/change-spec.ts";
 import type { Call, ClusterCall } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { queryFlag } from "../http/schema.ts";
-import { requireSupportedByAll } from "../http/submit.ts";
 import { withSections } from "../spec/section.ts";
 import { type HbaDocument, HbaSchema } from "./access-documents.ts";
 import { describeHba } from "./describe-hba.ts";
@@ -47,7 +46,6 @@ export async function changeAccess(
   const isSame = isSameJson({ ...access, revision: 0 }, { ...state.spec.access, revision: 0 });
   const spec = isSame ? state.spec : withSections(state.spec, { access });
   const { change } = changeToSpec(state, spec);
-  requireSupportedByAll(state, change);
   return { change, result: { spec, tried: access === null ? [] : await testRules(snapshot, access) } };
 }
 

@@ -250,8 +250,8 @@ interface IdempotentDeclaration<P extends Fields, Q extends Fields, B extends TS
   extends Declaration<P, Q, B> {
   /**
    * The id of the Raft command is derived from the Idempotency-Key, the caller, and the method and URL. This
-   * text replaces the method and URL in that id. A released endpoint keeps its text, so that members of that
-   * release recognize a repeated request. A new endpoint needs none.
+   * text replaces the method and URL in that id. A released endpoint keeps its text, so that a request which
+   * is repeated after an upgrade is recognized. A new endpoint needs none.
    */
   readonly repeatAs?: string | ((call: NoInfer<Call<P, Q, B>>) => string);
 }

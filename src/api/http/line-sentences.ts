@@ -92,8 +92,7 @@ export const OPERATION_LOG_SENTENCES: { readonly [Code in LineCode]: (fields: Li
         : `${member} is the only member`,
     "operation.left-behind": () =>
       "this operation was abandoned when the cluster was recovered from one member",
-    "operation.listed-again": () =>
-      "this operation is still running; an earlier release has dropped the beginning of its log",
+    "operation.listed-again": () => "this operation is still running; the beginning of its log was not kept",
   };
 
 function describeExpiredJoinTokens(count: number): string {
@@ -103,8 +102,7 @@ function describeExpiredJoinTokens(count: number): string {
 }
 
 /**
- * Returns the text of a line in an operation's log. A line that has its own message, for example from an
- * older release, keeps that message.
+ * Returns the text of a line in an operation's log. A line that was stored with its own message keeps it.
  */
 export function operationLineText(line: OperationLine): string {
   if (line.message !== undefined) return line.message;

@@ -84,8 +84,7 @@ export const OperationSchema = t.Object(
     price: t.Optional(ImpactSchema),
     isErased: t.Optional(
       t.Boolean({
-        description:
-          "Whether a removed member has reported erasing the cluster's secrets from its disk. Absent until an upgrade from 0.4.0 is finished",
+        description: "Whether a removed member has reported erasing the cluster's secrets from its disk",
       }),
     ),
     work: t.Array(t.Object({ member: t.String(), work: WorkSchema }), {

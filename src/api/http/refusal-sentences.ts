@@ -107,7 +107,7 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, MessageAndHint>> = 
     hint: "See 'guacamole operation list'.",
   },
   "feature-level-low": {
-    message: "A member runs an older release without this feature; nothing was done.",
+    message: "A member runs the previous release, which lacks this feature; nothing was done.",
     hint: "Upgrade every member: 'guacamole member list' shows the versions.",
   },
   "feature-level-reached": {
@@ -267,8 +267,8 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, MessageAndHint>> = 
 };
 
 /**
- * Returns the message and the hint for a refused command. A refusal that an older release stored carries its
- * own text. A refusal with a code of a newer release is shown by that code alone.
+ * Returns the message and the hint for a refused command. A refusal that was stored with its own text
+ * keeps it. A refusal with a code of a newer release is shown by that code alone.
  */
 export function refusalText({ code, message, hint, holder }: RefusedOutcome): MessageAndHint {
   if (holder !== undefined) return blockedByOperationText(holder);

@@ -23,7 +23,7 @@ import type { AuthorityDocument } from "./authority-documents.ts";
 
 const WAIT_REASON_TEXTS: Readonly<Record<RotationWaitReason, string>> = {
   silent: "it is not responding",
-  "old-release": "it has not reported yet which authorities it trusts",
+  unreported: "it has not reported yet which authorities it trusts",
   trust: "it does not trust both authorities yet",
   certificate: "it still has a certificate of the other authority",
 };

@@ -90,7 +90,7 @@ export function describeParameters(view: ParametersView): ParametersDocument {
         const role = roleIn(state, member.id);
         const desired = desiredParameters(layers, member.id, role).get(name) ?? null;
         const altered =
-          answer?.ok === true ? answer.value.altered?.find((each) => each.name === name) : undefined;
+          answer?.ok === true ? answer.value.altered.find((each) => each.name === name) : undefined;
         const value = describeValue(desired, setting, altered?.value);
         const { desired: wanted, effective } = value;
         return {
@@ -106,14 +106,14 @@ export function describeParameters(view: ParametersView): ParametersDocument {
       settings.filter(({ pendingRestart }) => pendingRestart).map(({ name }) => name),
     ),
     alterSystem: answeredMembers.flatMap(({ id, said: reported }) =>
-      alterSystemValuesOf(reported).map(({ name, value }) => ({
+      reported.altered.map(({ name, value }) => ({
         member: memberName(state, id),
         name,
         value: visibleValue(name, value, hides) ?? "",
       })),
     ),
     takenOut: namesByMember(({ takenOut }) => takenOut),
-    rewritten: namesByMember(({ rewritten = [] }) => rewritten),
+    rewritten: namesByMember(({ rewritten }) => rewritten),
     fileErrors: answeredMembers.flatMap(({ id, said: reported }) =>
       reported.fileErrors.map((each) => ({ member: memberName(state, id), ...each })),
     ),
@@ -169,19 +169,6 @@ export function describeMembersBehindSpec(snapshot: ClusterSnapshot): Parameters
       { member: name, why: status.detail === null ? status.reason : `${status.reason}: ${status.detail}` },
     ];
   });
-}
-
-/**
- * Returns the values that ALTER SYSTEM has set on a server. A member of an older release reports only the
- * values that are in effect.
- */
-function alterSystemValuesOf({ altered, settings }: ServerSettings): NonNullable<ServerSettings["altered"]> {
-  return (
-    altered ??
-    settings
-      .filter((setting) => sourceOf(setting, null) === "alter-system")
-      .map((setting) => ({ name: setting.name.toLowerCase(), value: showValue(setting) }))
-  );
 }
 
 /** Returns the value, or a mask if the caller may not see it. */

@@ -75,12 +75,16 @@ function withoutValues(definitions: readonly SettingDefinition[]): ServerSetting
     source: "default",
     sourceFile: null,
     pendingRestart: false,
+    inUse: null,
     description: "",
   };
   return {
     settings: definitions.map((definition) => ({ ...definition, ...emptyValue })),
+    overrides: {},
+    altered: [],
     prefixes: [],
     fileErrors: [],
     takenOut: [],
+    rewritten: [],
   };
 }

@@ -50,7 +50,7 @@ export function parseChange(state: ClusterState, body: ParametersChange): Parame
 
 /**
  * Parses the changes to one layer. A value that guacamole sets anyway becomes a removal and is not stored,
- * because a member of an earlier release would refuse a spec that contains it.
+ * because it would have no effect.
  */
 function parseChanges(changes: NonNullable<ParametersChange["cluster"]>): ParameterChanges {
   return Object.fromEntries(

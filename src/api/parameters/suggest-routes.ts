@@ -40,7 +40,7 @@ const SuggestionsSchema = t.Object(
         cores: t.Number(),
         disk: t.Union([t.Literal("ssd"), t.Literal("rotating"), t.Literal("unknown")]),
         diskBytes: t.Number(),
-        memoryId: t.Optional(t.String({ description: "Members with this id share memory and disk" })),
+        memoryId: t.String({ description: "Members with this id share memory and disk" }),
       }),
     ),
     suggestions: t.Array(

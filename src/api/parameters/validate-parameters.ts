@@ -581,6 +581,6 @@ function requireTests([untested]: readonly UntestedMember[]): void {
     status: 503,
     code: "member-unreachable",
     detail: `It could not be checked whether PostgreSQL on ${untested.member} starts with these parameters: ${untested.why}. Nothing was changed.`,
-    hint: "Try again in a moment. If the supervisor runs an older release, 'guacamole status' says how to replace it.",
+    hint: "Try again in a moment.",
   });
 }

@@ -4,7 +4,7 @@ import type { DeclaredReport, ObjectNames } from "../../cluster/roles/catalog.ts
 import { askPrimary } from "../http/ask-primary.ts";
 import type { Item } from "../http/conditions.ts";
 import type { ClusterCall } from "../http/endpoint.ts";
-import { ApiProblem, conflict } from "../http/problem.ts";
+import { ApiProblem } from "../http/problem.ts";
 import { askDeclaredReport, type DeclarationState } from "./declared-state.ts";
 
 type PrimaryCall = Pick<ClusterCall, "ports" | "snapshot">;
@@ -42,22 +42,15 @@ export function declaredItem(
   };
 }
 
-/** @throws {ApiProblem} 503 if the primary does not answer, 409 if its release lists no such objects. */
+/** @throws {ApiProblem} 503 if the primary does not answer. */
 export async function findOnPrimary(
   { ports, snapshot }: PrimaryCall,
   { kind, name, database }: NamedObject,
 ): Promise<"exists" | "missing"> {
   const answer = await askPrimary(ports, snapshot, OBJECT_NAMES, { database: database ?? null });
   if (!answer.ok) throw primarySilentProblem(answer.error);
-  if (database !== undefined && answer.value.database?.includes(database) === false) return "missing";
-  const names = answer.value[kind];
-  if (names === undefined)
-    throw conflict(
-      "feature-level-low",
-      `The primary's member runs an older release, which cannot tell whether this ${kind} exists. Nothing was changed.`,
-      "Upgrade guacamole on that member, or send the request without If-None-Match.",
-    );
-  return names.includes(name) ? "exists" : "missing";
+  // The names inside a database are absent if that database does not exist.
+  return answer.value[kind]?.includes(name) === true ? "exists" : "missing";
 }
 
 function primarySilentProblem(why: string): ApiProblem {

@@ -64,7 +64,7 @@ export const passwordRoutes = [
     scope: "admin",
     group: "roles",
     summary: "List the managed roles whose password is a placeholder of the API",
-    description: `Releases up to 0.7.0 stored \`***\`, \`scram-sha-256\` or \`none\` as the password of a role that was read and written back. A request checks ${ROLES_CHECKED_MAX} roles.`,
+    description: `The API refuses \`***\`, \`scram-sha-256\` and \`none\` as passwords, but a stored role can have one if it was once read and written back. A request checks ${ROLES_CHECKED_MAX} roles.`,
     query: { from: t.Optional(t.Integer({ minimum: 0, description: "`next` of the previous page" })) },
     answers: { 200: PlaceholderPasswordsSchema },
     async show({ ports, state, query: { from = 0 } }) {

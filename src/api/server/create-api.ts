@@ -107,8 +107,7 @@ export function createApi(ports: ApiPorts, onRequest?: () => void, heldChecksMax
   function callerByTicket(request: Request, endpoint: Endpoint, attempt: AuditedRequest): Caller | null {
     const bearer = bearerIn(request.headers.get("authorization"));
     if (bearer === null || !isTicket(bearer)) return null;
-    // The console is named in the request's text, because members of earlier releases store that text
-    // unchanged.
+    // The console is named in the request's text, which the audit trail stores unchanged.
     attempt.request += " (console)";
     const caller = tickets.authenticate(bearer);
     attempt.byName = caller.name ?? null;

@@ -3,7 +3,7 @@
  * whatever their names are.
  */
 import { parseParameterName } from "../../cluster/parameters/parameters.ts";
-import { fromFilesFieldOf, isSecretSetting } from "../../cluster/spec/secrets.ts";
+import { isSecretSetting } from "../../cluster/spec/secrets.ts";
 import { includesScope } from "../http/access.ts";
 import { conflictingValueProblem, type SpecCall } from "./section.ts";
 
@@ -27,10 +27,6 @@ export function parseFromFilesQuery({ state, caller: { scopes } }: SpecCall, sen
       newNames.join(", "),
       `at most ${SETTINGS_FROM_FILES_MAX} names can have values from files`,
     );
-  const change = fromFilesFieldOf(state, newNames);
-  const notice =
-    change.fromFiles === undefined
-      ? `These values from files are not masked, because the guacamole upgrade is not finished: ${newNames.join(", ")}. Apply the file again after 'guacamole upgrade finish'.`
-      : `Values that are read from files count as secrets, and are masked from now on: ${newNames.join(", ")}.`;
-  return { change, all: allNames, notices: [notice] };
+  const notice = `Values that are read from files count as secrets, and are masked from now on: ${newNames.join(", ")}.`;
+  return { change: { fromFiles: newNames }, all: allNames, notices: [notice] };
 }

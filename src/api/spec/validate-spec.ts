@@ -7,7 +7,7 @@ import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { requireSafeForDrill } from "../backup/describe-recovered.ts";
 import type { HbaDocument } from "../hba/access-documents.ts";
 import { type Caller, includesScope, scopesText } from "../http/access.ts";
-import { type PreparedChange, unchangedSpec } from "../http/change-spec.ts";
+import { type PreparedChange, UNCHANGED_SPEC } from "../http/change-spec.ts";
 import { lacksScope } from "../http/problem.ts";
 import { members } from "../members/members-section.ts";
 import { declaredChanges } from "../roles/declared-section.ts";
@@ -77,7 +77,7 @@ export async function prepareSectionChange(
 ): Promise<PreparedChange<string[]>> {
   const { state } = call;
   const { change, notices } = await validateSpec(call, withSections(state.spec, values));
-  return { ...(change === null ? unchangedSpec(state) : { change }), result: notices };
+  return { ...(change === null ? UNCHANGED_SPEC : { change }), result: notices };
 }
 
 function buildChange(

@@ -53,8 +53,7 @@ export async function checkNames(
 ): Promise<boolean | undefined> {
   const database = checkedNames.find(([, kind]) => kind === "database")?.[2];
   const { names } = await client.get("/v1/access/names", { query: { database } }).catch((error: unknown) => {
-    // An earlier release lacks this route. Any other refusal is ignored too, because the command's own
-    // request will report it.
+    // A refusal is ignored, because the command's own request will report it.
     if (error instanceof CliError && error.problem !== null) return { names: null };
     throw error;
   });

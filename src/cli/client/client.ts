@@ -40,7 +40,7 @@ export interface WriteOptions {
   readonly deadlineMs?: number | undefined;
   /**
    * If true, the member refuses a change with harmful consequences, so that the user can be asked first (see
-   * `KEEP_PROTECTIONS_HEADER`). Members of earlier releases ignore it.
+   * `KEEP_PROTECTIONS_HEADER`).
    */
   readonly keepsProtections?: boolean;
   /** The consequences that the user has confirmed, which are not printed again with the answer's notices. */

@@ -3,7 +3,7 @@
  *
  *     client.post("/v1/members/:name/stop", { params: { name }, body: { reason } })
  *
- * These are the types of this release. An answer of an older member may lack newer fields.
+ * These are the types of this release. A member of the previous release omits the fields that this one adds.
  */
 
 import type { EventDocument } from "../../api/history/event-documents.ts";

@@ -24,7 +24,7 @@ export function parseSecondsWithOptionalUnit(text: string): number {
   return /^\d{1,7}$/.test(text) ? Number(text) : parseSeconds(text);
 }
 
-/** The smallest positive number without a unit that is accepted as milliseconds, as in release 0.2.0. */
+/** The smallest positive number without a unit that is accepted as milliseconds. */
 const UNITLESS_MS_MIN = 500;
 
 /**

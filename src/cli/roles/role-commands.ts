@@ -198,11 +198,7 @@ async function sendPassword(client: Client, name: string, password: string | nul
   const params = { name };
   if (password === null) return client.patch(ROLE_PATH, { params, body: { password } });
   const verifier = await scramVerifier(password, crypto.getRandomValues(new Uint8Array(SCRAM_SALT_BYTES)));
-  const { present } = await client.get(`${ROLE_PATH}/password`, { params }).catch((error: unknown) => {
-    // A member of an earlier release lacks the route.
-    if (error instanceof CliError && error.problem?.status === 404) return { present: null };
-    throw error;
-  });
+  const { present } = await client.get(`${ROLE_PATH}/password`, { params });
   if (present === null || present.iterations < SCRAM_ITERATIONS)
     return client.patch(ROLE_PATH, { params, body: { password: verifier } });
   const withPresentSalt = await scramVerifier(

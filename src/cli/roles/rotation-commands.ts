@@ -94,7 +94,7 @@ async function awaitPoolerAdmission(ports: CliPorts, client: Client, name: strin
   const isPending = () =>
     client.get("/v1/pooler/roles/:name", { params: { name } }).then(
       ({ admit, state }) => admit && state === "pending",
-      // The rotation has succeeded, and a member of an earlier release lacks this route.
+      // The rotation has succeeded, so a failure of this request must not fail the command.
       (error: unknown) => (error instanceof CliError ? false : Promise.reject(error)),
     );
   if (await waitUntil(ports, DECLARED_WAIT_MS_MAX, isPending, (pending) => !pending))

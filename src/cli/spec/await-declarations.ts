@@ -68,7 +68,7 @@ async function readUnmetDeclarations(client: Client, generation: number | null):
       state,
       reason,
       isChanged: since === generation,
-      // A primary of an older release marks no withdrawals, but a role's drop is always one.
+      // The primary marks only what it has tried, but a role's drop is always a withdrawal.
       isWithdrawal: hasUnmetWithdrawal === true || (noun === "role" && wish.state === "absent"),
     }));
 }

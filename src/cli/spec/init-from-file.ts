@@ -57,19 +57,11 @@ export async function initFromFile(
   return applied ?? sendSpec(client, spec, FIRST_SPEC_OPTIONS);
 }
 
-/**
- * Sends the spec before the cluster has data. Returns null if the member's release is older than 0.5.0,
- * because such a member accepts a spec only with a running PostgreSQL.
- */
-async function sendBeforeInitialization(client: Client, spec: SiteSpec): Promise<SpecAppliedDocument | null> {
+/** Sends the spec before the cluster has data. */
+async function sendBeforeInitialization(client: Client, spec: SiteSpec): Promise<SpecAppliedDocument> {
   if (Object.keys(spec.sections).length === 0) {
     const { generation } = await client.get("/v1/spec");
     return { generation, isDryRun: false, changes: [], notices: [], tried: [] };
   }
-  try {
-    return await sendSpec(client, spec, FIRST_SPEC_OPTIONS);
-  } catch (error) {
-    if (error instanceof CliError && error.problem?.code === "not-initialized") return null;
-    throw error;
-  }
+  return sendSpec(client, spec, FIRST_SPEC_OPTIONS);
 }

@@ -28,8 +28,7 @@ export async function specForConnectedCluster(
 }
 
 /**
- * Sends the spec with `PUT /v1/spec`. If the member's release does not know `fromFiles`, the spec is sent
- * again without that parameter.
+ * Sends the spec with `PUT /v1/spec`.
  * @throws {CliError}
  */
 export async function sendSpec(
@@ -51,18 +50,6 @@ export async function sendSpec(
     if (!(error instanceof CliError) || error.exitCode !== EXIT.refused) throw error;
     const { problem, hint } = error;
     if (problem === null || (problem.status !== 422 && problem.status !== 409)) throw error;
-    if (fromFiles !== undefined && problem.errors?.[0]?.field.startsWith("fromFiles") === true) {
-      const applied = await sendSpec(client, { ...spec, fromFiles: undefined }, options);
-      const notice = `These values from files are not masked, because this member runs an older release: ${fromFiles}. Apply the file again after the upgrade to 0.6.0.`;
-      return { ...applied, notices: [...applied.notices, notice] };
-    }
-    if (problem.errors?.[0]?.field.startsWith("passwords") === true)
-      throw new CliError(
-        EXIT.refused,
-        "This member's release does not accept passwords in a spec. Nothing was changed.",
-        "Upgrade guacamole to 0.5.0, or leave the passwords out and run 'guacamole role password ROLE'.",
-        problem,
-      );
     const otherErrors = error.furtherErrors.map((text, at) => {
       const fieldError = problem.errors?.[at + 1];
       const isFieldError = fieldError !== undefined && text.startsWith(fieldError.field);

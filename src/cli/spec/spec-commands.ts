@@ -114,22 +114,11 @@ function exportCommand(ports: CliPorts) {
  * Fetches a stored version of the spec with masked secrets, or the present version if `generation` is
  * undefined.
  */
-async function fetchSpec(
-  client: Client,
-  generation: number | undefined,
-): Promise<SpecAtDocument | SpecDocument> {
-  const get = (query: { readonly export?: true }) =>
-    generation === undefined
-      ? client.get("/v1/spec", { query })
-      : client.get("/v1/spec/history/:generation", { params: { generation }, query });
-  try {
-    return await get({ export: true });
-  } catch (error) {
-    // A member of a release before 0.6.0 does not know the flag `export`. It is asked without the flag, and
-    // masks what its release masks.
-    if (error instanceof CliError && error.problem?.errors?.[0]?.field === "export") return get({});
-    throw error;
-  }
+function fetchSpec(client: Client, generation: number | undefined): Promise<SpecAtDocument | SpecDocument> {
+  const query = { export: true } as const;
+  return generation === undefined
+    ? client.get("/v1/spec", { query })
+    : client.get("/v1/spec/history/:generation", { params: { generation }, query });
 }
 
 function diffCommand(ports: CliPorts) {

@@ -5,8 +5,8 @@ import type { SpecBody } from "../../api/spec/spec-body.ts";
 type Section = keyof SpecBody;
 
 /**
- * The comment at the top of an export. This text and the sections' comments keep the wording of release
- * 0.2.0, because exports are kept in version control, where a diff should show only changed settings.
+ * The comment at the top of an export. This text and the sections' comments keep their wording, because
+ * exports are kept in version control, where a diff should show only changed settings.
  */
 const HEADER_COMMENT = ` What is wanted of the cluster. 'guacamole apply -f FILE' wants all of this, as one change or not at all.
  A section that is taken out stays as it is; null is its default. What is *** is a secret, and stays what it is.`;
@@ -73,8 +73,8 @@ export function renderYamlWithComments(
 }
 
 /**
- * Checks whether the `replication` section sets anything. Release 0.2.0 does not know this section, so an
- * export omits it while it is empty.
+ * Checks whether the `replication` section sets anything. An export omits an empty one, so that an upgrade of
+ * guacamole does not change the exports in version control.
  */
 function hasReplication({ replication }: SpecBody): boolean {
   return Object.values(replication ?? {}).some((value) => !Array.isArray(value) || value.length > 0);

@@ -89,8 +89,8 @@ const SITE_LINK_RULES: readonly HbaRule[] = [
 ];
 
 /**
- * The users that stand for all break-glass roles. The regular expression covers those of releases up to 0.7.0,
- * which are in no group. PostgreSQL 15 takes it for a name that no role has.
+ * The users that stand for all break-glass roles. The regular expression covers those that are in no
+ * group, as restored data can have them. PostgreSQL 15 takes it for a name that no role has.
  */
 export const BREAK_GLASS_USERS: readonly string[] = [`+${BREAK_GLASS_GROUP}`, `/^${BREAK_GLASS_PREFIX}`];
 

@@ -79,7 +79,7 @@ export interface AccessSpec {
   /**
    * The indices of the rules and map entries that were set without the scope `admin`. They do not admit
    * privileged roles without a password (`access-trust.ts`). The field is absent if there are none, or if the
-   * rules were set below feature level 5.
+   * rules were stored without it.
    */
   readonly untrusted?: { readonly hba: readonly number[]; readonly identMaps: readonly number[] };
 }

@@ -15,13 +15,10 @@ export interface CertificatesStatus {
   readonly problems: readonly string[];
   /**
    * The SHA-256 of each CA that both the member and its PostgreSQL accept now. A CA that is only on disk is
-   * not listed. Absent if this is not known yet, or if the member runs an older release.
+   * not listed. Absent if this is not known yet.
    */
   readonly trusted?: readonly string[];
-  /**
-   * The SHA-256 of the CA that signed the certificate in use. Absent if this is not known yet, or if the
-   * member runs an older release.
-   */
+  /** The SHA-256 of the CA that signed the certificate in use. Absent if this is not known yet. */
   readonly issuer?: string;
   /**
    * The step of the CA rotation that the member knew when it created this status. Absent if there was no

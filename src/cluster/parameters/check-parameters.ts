@@ -262,7 +262,7 @@ export function delayedEffectNoticesOf(
   };
   const isOverridden = (name: string) =>
     keepsAlterSystemValues &&
-    servers.every(({ answer }) => answer.altered?.some((each) => each.name === name.toLowerCase()));
+    servers.every(({ answer }) => answer.altered.some((each) => each.name === name.toLowerCase()));
   const awaitsRestart = (name: string) => !isAlreadyInEffect(name) && !isOverridden(name);
   const restartNames = listNamesWhere(({ name, context }) => context === "postmaster" && awaitsRestart(name));
   const reconnectNames = listNamesWhere(

@@ -36,10 +36,7 @@ const RENAME_PROGRAM = programPattern("mv|ln");
 /** Matches the usual methods with which a command avoids overwriting an existing file. */
 const OVERWRITE_GUARD =
   /(?:\btest|\[)\s+(?:!\s+)?-[efs]\s|\b(?:cmp|diff|ln)\s|\s(?:-n|--no-clobber|--update=none\S*)\s|noclobber|set -C/;
-/**
- * Matches the `archive_command` that PostgreSQL's manual gives as an example, and that guacamole's manual
- * gave until release 0.4.0.
- */
+/** Matches the `archive_command` that PostgreSQL's manual gives as an example. */
 const PLAIN_COPY_COMMAND = /^test ! -f (\/[\w./-]+)\/%f && cp %p \1\/%f$/;
 
 /**

@@ -77,8 +77,8 @@ export function isFixedValue(name: string, text: string): boolean {
 }
 
 /**
- * Managed parameters that earlier releases let users set, so scripts and spec files may still set them. Their
- * values are accepted and stored, but have no effect.
+ * Managed parameters that stored and exported specs can contain. Such a spec must apply, so their values are
+ * accepted and stored, but have no effect.
  */
 export const FORMERLY_SETTABLE: ReadonlySet<string> = new Set([
   "sync_replication_slots",

@@ -70,7 +70,7 @@ export function desiredParameters(
 ): ReadonlyMap<string, DesiredParameter> {
   const desired = new Map<string, DesiredParameter>();
   const applyLayer = (parameters: Parameters | undefined, from: ParameterScope) => {
-    // A spec from an earlier release may contain parameters that guacamole manages itself. They are skipped.
+    // A stored spec may contain parameters that guacamole manages itself. They are skipped.
     for (const [name, value] of Object.entries(parameters ?? {}))
       if (whyManagedByGuacamole(name) === null) desired.set(name, { value, from });
   };

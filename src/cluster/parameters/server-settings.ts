@@ -26,11 +26,8 @@ export interface ServerSetting {
   readonly source: string;
   readonly sourceFile: string | null;
   readonly pendingRestart: boolean;
-  /**
-   * For `max_prepared_transactions`, the number of prepared transactions. It is null for other parameters,
-   * and absent if an older release reports the row.
-   */
-  readonly inUse?: number | null;
+  /** For `max_prepared_transactions`, the number of prepared transactions. It is null for other parameters. */
+  readonly inUse: number | null;
   readonly description: string;
 }
 
@@ -61,16 +58,10 @@ export interface ParameterOverrides {
 
 export interface ServerSettings {
   readonly settings: readonly ServerSetting[];
-  /**
-   * The overrides of ALTER ROLE and ALTER DATABASE, by lower-case parameter name. If the field is absent, the
-   * overrides are unknown.
-   */
-  readonly overrides?: Readonly<Record<string, ParameterOverrides>>;
-  /**
-   * The values in `postgresql.auto.conf`, whether or not they are in effect, with lower-case names. Members
-   * of older releases do not send this field.
-   */
-  readonly altered?: readonly { readonly name: string; readonly value: string }[];
+  /** The overrides of ALTER ROLE and ALTER DATABASE, by lower-case parameter name. */
+  readonly overrides: Readonly<Record<string, ParameterOverrides>>;
+  /** The values in `postgresql.auto.conf`, whether or not they are in effect, with lower-case names. */
+  readonly altered: readonly { readonly name: string; readonly value: string }[];
   /** The prefixes (the part before the dot) of the extension parameters that this server knows. */
   readonly prefixes: readonly string[];
   readonly fileErrors: readonly ConfigFileError[];
@@ -81,9 +72,8 @@ export interface ServerSettings {
   readonly takenOut: readonly string[];
   /**
    * The files of guacamole that somebody had edited, and that the supervisor has rewritten since it started.
-   * An absent field means no files.
    */
-  readonly rewritten?: readonly string[];
+  readonly rewritten: readonly string[];
 }
 
 /** The definition of a parameter: which values it accepts, and when a change takes effect. */
@@ -115,8 +105,8 @@ export interface LibraryAnswer {
  */
 export type ParameterTestResult =
   /**
-   * `libraries` is absent if the request named no parameters for the libraries, if querying the libraries
-   * failed, or if the release is older than 0.5.0.
+   * `libraries` is absent if the request named no parameters for the libraries, or if querying the libraries
+   * failed.
    */
   | { readonly kind: "fits"; readonly libraries?: LibraryAnswer }
   | { readonly kind: "refused"; readonly why: string }

@@ -5,7 +5,7 @@
  *
  * @see https://www.postgresql.org/docs/current/runtime-config-resource.html
  */
-import type { MachineFacts } from "./machine-facts.ts";
+import type { MachineFacts, MachineResources } from "./machine-facts.ts";
 import type { Parameters } from "./parameters.ts";
 import { megabytesOf } from "./wal-sizes.ts";
 
@@ -51,10 +51,9 @@ const MAX_WAL_SIZE_BYTES: Readonly<Record<Workload, number>> = {
  * of the disk.
  * @param allMachines the hardware of all members, including `facts`.
  */
-export function hostShareOf(facts: MachineFacts, allMachines: readonly MachineFacts[]): MachineFacts {
+export function hostShareOf(facts: MachineFacts, allMachines: readonly MachineFacts[]): MachineResources {
   const { memoryId, memoryBytes, diskBytes } = facts;
-  const sharedBy =
-    memoryId === undefined ? 1 : allMachines.filter((each) => each.memoryId === memoryId).length;
+  const sharedBy = allMachines.filter((each) => each.memoryId === memoryId).length;
   return { ...facts, memoryBytes: memoryBytes / sharedBy, diskBytes: diskBytes / sharedBy };
 }
 
@@ -62,7 +61,7 @@ export function hostShareOf(facts: MachineFacts, allMachines: readonly MachineFa
  * Returns the smaller of each resource of two machines. Parameters must suit the weakest machine, because any
  * member may become primary.
  */
-export function weakestOf(a: MachineFacts, b: MachineFacts): MachineFacts {
+export function weakestOf(a: MachineResources, b: MachineResources): MachineResources {
   const slowestDisksFirst = ["rotating", "unknown", "ssd"] as const;
   return {
     memoryBytes: Math.min(a.memoryBytes, b.memoryBytes),
@@ -75,7 +74,7 @@ export function weakestOf(a: MachineFacts, b: MachineFacts): MachineFacts {
 
 /** Returns the suggestions in an order that is useful for reading: memory, cores, WAL and disk. */
 export function suggestParameters(
-  facts: MachineFacts,
+  facts: MachineResources,
   workload: Workload,
   connections: number = DEFAULT_CONNECTIONS[workload],
 ): readonly Suggestion[] {
@@ -93,7 +92,7 @@ export function suggestParameters(
  * Their `max_connections` is used for the calculation.
  */
 export function initialParameters(
-  facts: MachineFacts,
+  facts: MachineResources,
   workload: Workload,
   segmentMb: number,
   configured: Parameters = {},
@@ -121,7 +120,7 @@ export function withoutLoweringSlotLimit(suggestion: Suggestion, currentValue: s
 }
 
 function memorySuggestions(
-  { memoryBytes, isMemoryLimited }: MachineFacts,
+  { memoryBytes, isMemoryLimited }: MachineResources,
   workload: Workload,
   connections: number,
 ): readonly Suggestion[] {
@@ -173,7 +172,7 @@ function hugePageSuggestions(sharedBytes: number): readonly Suggestion[] {
   ];
 }
 
-function parallelismSuggestions({ cores }: MachineFacts, workload: Workload): readonly Suggestion[] {
+function parallelismSuggestions({ cores }: MachineResources, workload: Workload): readonly Suggestion[] {
   const halfOfCores = Math.max(1, Math.ceil(cores / 2));
   const perGather = workload === "analytics" ? halfOfCores : Math.min(4, halfOfCores);
   return [
@@ -203,7 +202,7 @@ function parallelismSuggestions({ cores }: MachineFacts, workload: Workload): re
   ];
 }
 
-function walSuggestions({ diskBytes }: MachineFacts, workload: Workload): readonly Suggestion[] {
+function walSuggestions({ diskBytes }: MachineResources, workload: Workload): readonly Suggestion[] {
   const maxBytes = Math.max(256 * MB, Math.min(MAX_WAL_SIZE_BYTES[workload], diskBytes / 10));
   const isLimited = maxBytes < MAX_WAL_SIZE_BYTES[workload];
   return [
@@ -239,7 +238,7 @@ function walSuggestions({ diskBytes }: MachineFacts, workload: Workload): readon
   ];
 }
 
-function diskSuggestions({ disk }: MachineFacts): readonly Suggestion[] {
+function diskSuggestions({ disk }: MachineResources): readonly Suggestion[] {
   if (disk === "unknown") return [];
   const isSsd = disk === "ssd";
   return [

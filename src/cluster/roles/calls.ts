@@ -12,10 +12,7 @@ export const DECLARED_REPORT = hostCall({
   answer: parseUnchecked<DeclaredReport>,
 });
 
-/**
- * Asks the primary's member to compare all declared roles, and these declared databases, with its server. Needs
- * feature level 10.
- */
+/** Asks the primary's member to compare all declared roles, and these declared databases, with its server. */
 export const COMPARE_DECLARED = hostCall({
   method: "compare-declared",
   deadlineMs: 5_000,
@@ -33,7 +30,7 @@ export const OBJECT_NAMES = hostCall({
 
 /**
  * Asks a member to apply all committed changes, such as a withdrawal of access. The answer is false if it
- * reaches no Raft leader. Needs feature level 10.
+ * reaches no Raft leader.
  */
 export const CATCH_UP = hostCall({
   method: "catch-up",
@@ -51,7 +48,7 @@ export interface EndedSessions extends DisconnectResult {
 /** The roles whose sessions are to be terminated. */
 export interface SessionOwners {
   readonly roles: readonly string[];
-  /** Set if the roles are declared as dropped. Needs feature level 10, because earlier releases ignore it. */
+  /** Set if the roles are declared as dropped. */
   readonly dropped?: DroppedSessionOwners;
 }
 

@@ -337,7 +337,7 @@ export interface DeclaredProblem extends DeclaredItem {
    * particular part.
    */
   readonly what?: string;
-  /** Set if the part that is not in effect would take access away. Members up to 0.7.0 never set it. */
+  /** Set if the part that is not in effect would take access away. */
   readonly isWithdrawal?: true;
   /** Set if the difference is no manual change, but a dropped role that restored data has brought back. */
   readonly restored?: RestoredRole;
@@ -383,8 +383,7 @@ export interface DeclaredComparison {
 
 /**
  * The names of the objects on a server, by kind. `schema`, `extension`, `publication` and `subscription`
- * refer to one database, and are absent if that database was not read. Releases up to 0.7.0 omit `slot`,
- * `publication` and `subscription`.
+ * refer to one database, and are absent if that database was not read.
  */
 export type ObjectNames = Readonly<
   Partial<

@@ -46,7 +46,7 @@ export interface RoleSpec {
   readonly isAbsent?: true;
   /**
    * Set if the drop was requested explicitly by name, not by a spec file. The drop then refers to one
-   * particular role, and a later role of that name is not dropped. Needs feature level 8.
+   * particular role, and a later role of that name is not dropped.
    */
   readonly isOnce?: true;
   readonly login?: boolean;
@@ -116,8 +116,8 @@ export interface LoginPair {
    * absent, that login keeps the password that it has on the server.
    *
    * `selfVerifier` outlives its login, because spec files from before the first rotation still have that
-   * password. Null records that no password was declared then, and needs feature level 10. Before the second
-   * rotation, `bVerifier` records that a forgotten rotation has left that login, which ends with the overlap.
+   * password. Null records that no password was declared then. Before the second rotation, `bVerifier` records
+   * that a forgotten rotation has left that login, which ends with the overlap.
    */
   readonly selfVerifier?: string | null;
   readonly aVerifier?: string;

@@ -45,10 +45,7 @@ export interface ClusterSpec {
    * outside the cluster.
    */
   readonly replication?: ReplicationSpec;
-  /**
-   * If set, standbys that may become primary load the primary's hot blocks into memory. Needs feature level
-   * 8.
-   */
+  /** If set, standbys that may become primary load the primary's hot blocks into memory. */
   readonly cache?: { readonly warmStandbys: true };
   /** If absent, backups are made only on request, and are never removed. */
   readonly backups?: BackupsSpec;
@@ -329,8 +326,7 @@ export interface Timing {
   readonly suspectMs: number;
   /**
    * If set, `suspectMs` is tolerated for every kind of unresponsiveness, such as a stalled disk or a frozen
-   * postmaster (`failover/timeouts.ts`). If absent, it is the timeout for an unresponsive host only. Needs
-   * feature level 7.
+   * postmaster (`failover/timeouts.ts`). If absent, it is the timeout for an unresponsive host only.
    */
   readonly isPatient?: true;
   /**
@@ -366,7 +362,7 @@ export const DEFAULT_QUORUM: QuorumDurability = {
  */
 export const DEFAULT_ASYNC: AsyncDurability = { mode: "async", maxLagBytes: 16 * 1024 * 1024 };
 
-/** The spec with which releases before 0.5.0 formed a cluster. Members of every release understand it. */
+/** The default durability, with the timing that a member uses until it has a cluster state. */
 export const DEFAULT_SPEC: ClusterSpec = {
   durability: DEFAULT_QUORUM,
   timing: TIMING_PROFILES.lan,
@@ -407,7 +403,7 @@ export function validateTiming(timing: Timing): Result<Timing, string> {
       `suspectMs (${timing.suspectMs}) must be at least four times heartbeatMs (${timing.heartbeatMs})`,
     );
   }
-  // API clients that predate `isPatient` may set any lease that is valid for the `lan` profile, so a longer
+  // Stored and exported specs can have any lease that is valid for the `lan` profile, so a longer
   // heartbeat timeout does not raise the minimum.
   const leaseMsMin =
     2 * Math.min(timing.suspectMs, timing.isPatient === true ? TIMING_PROFILES.lan.suspectMs : Infinity);

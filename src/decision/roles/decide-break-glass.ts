@@ -24,8 +24,8 @@ import type { ClusterState } from "../../cluster/state.ts";
 
 export interface BreakGlassView {
   readonly grants: readonly BreakGlassGrant[];
-  /** The grants whose expiry the supervisor enforces. Null if the supervisor cannot be asked. */
-  readonly guarded: readonly SupervisedGrantStatus[] | null;
+  /** The grants whose expiry the supervisor enforces. */
+  readonly guarded: readonly SupervisedGrantStatus[];
   /** Returns how long this member has known a grant to be open, by the member's own clock. */
   readonly knownMs: (grantId: string) => number;
   /** True if this member is the primary, and its PostgreSQL accepts writes. */
@@ -66,7 +66,6 @@ function decideSupervisorUpdate({
   knownMs,
   nowWallMs,
 }: BreakGlassView): readonly BreakGlassStep[] {
-  if (guarded === null) return [];
   const grantsToGuard = grants.flatMap((grant) => {
     const expiryMs = expiresAtMs(grant);
     const hasEndedLongAgo = grant.ended !== null && nowWallMs - grant.ended.atMs > REJECT_ENDED_GRANT_MS;
@@ -123,7 +122,7 @@ function decideRoles(view: BreakGlassView): readonly BreakGlassStep[] {
  * still in the future.
  */
 function isActive({ guarded, nowWallMs }: BreakGlassView, grant: BreakGlassGrant): boolean {
-  const guardStatus = guarded?.find(({ id }) => id === grant.id);
+  const guardStatus = guarded.find(({ id }) => id === grant.id);
   return isOpen(grant) && nowWallMs < (expiresAtMs(grant) ?? 0) && guardStatus?.remainingMs != null;
 }
 
@@ -132,7 +131,7 @@ function whyNoActiveGrant({ grants, guarded }: BreakGlassView, role: string): st
   const grant = grants.find((each) => each.role === role);
   if (grant === undefined) return "no break-glass access is known for this role";
   if (grant.ended !== null) return `its break-glass access has ended: ${grant.ended.why}`;
-  const why = guarded?.find(({ id }) => id === grant.id)?.why;
+  const why = guarded.find(({ id }) => id === grant.id)?.why;
   return why ?? "this host's supervisor does not enforce its expiry yet";
 }
 

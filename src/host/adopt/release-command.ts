@@ -49,7 +49,7 @@ import {
 
 /**
  * The limit for stopping PostgreSQL. A clean shutdown writes a checkpoint, so the limit counts from the last
- * progress. An older supervisor applies it to the whole shutdown.
+ * progress.
  */
 const POSTGRES_STOP_TIMEOUT = { deadlineMs: 300_000, whileAdvancing: true } as const;
 const SUPERVISOR_EXIT_MS_MAX = 20_000;

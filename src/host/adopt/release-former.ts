@@ -44,8 +44,8 @@ export interface FormerConfigurations {
 }
 
 /**
- * Finds the former configurations of the data directory. It also finds them if an earlier guacamole release
- * adopted the server, and left Debian's files unchanged.
+ * Finds the former configurations of the data directory. It also finds them if the adoption has left Debian's
+ * files unchanged.
  */
 export function formerConfigurationsOf(paths: StatePaths, debianRoot = DEBIAN_ROOT): FormerConfigurations {
   const all = findExternalConfigurations(paths, recordedConfigFiles(paths), debianRoot);

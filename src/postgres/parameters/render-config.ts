@@ -91,8 +91,8 @@ export function hashSettings(settings: ManagedSettings): string {
     socketDirectory,
     upstream === null ? null : [upstream.host, upstream.port],
     synchronousStandbyNames === null ? null : [synchronousStandbyNames.k, synchronousStandbyNames.names],
-    // Optional settings are hashed only if they are present. Without them, the hash equals the one that a
-    // supervisor of an older release computes.
+    // Optional settings are hashed only if they are present. The hash is stored, and a supervisor of the
+    // previous release computes it too, so the same settings must keep the same hash.
     ...(settings.parameters === undefined ? [] : [["parameters", sortedParameters(settings)]]),
     ...(settings.toleratesAlterSystem === true ? ["alter-system"] : []),
     ...(settings.memberIds === undefined ? [] : [["members", settings.memberIds]]),
@@ -108,8 +108,7 @@ export function hashSettings(settings: ManagedSettings): string {
       ? []
       : [["logical", settings.logical.slotName, settings.logical.awaitedSlots]]),
   ]);
-  // Releases without configurable `pg_hba.conf` rules have no `access`, so it is appended only if present.
-  // The same settings then have the same hash in all releases.
+  // For the same reason, `access` is appended only if it is present.
   const canonical =
     access === undefined
       ? jsonWithoutAccess

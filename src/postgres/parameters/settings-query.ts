@@ -144,8 +144,8 @@ export const SETTINGS_QUERY = `
 /** One row of `SETTINGS_QUERY`. */
 export interface SettingsRow {
   readonly settings: ServerSettings["settings"];
-  readonly overrides: NonNullable<ServerSettings["overrides"]>;
-  readonly altered: NonNullable<ServerSettings["altered"]>;
+  readonly overrides: ServerSettings["overrides"];
+  readonly altered: ServerSettings["altered"];
   readonly prefixes: readonly string[];
   readonly file_errors: ServerSettings["fileErrors"];
 }

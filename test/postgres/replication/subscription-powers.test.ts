@@ -32,10 +32,10 @@ describePrimary(
       primary.sqlIn("copy", "SELECT count(*) FROM pg_roles WHERE rolname ~ '^guacamole_sub'");
     const exposed = async () =>
       (await primary.catalog.sampleSubscriptions({ ...declare(EVERY).databases }))[0]?.exposed;
-    const settle = (featureLevel: number, spec = declare(EVERY)) =>
+    const settle = (spec = declare(EVERY), major = primary.installation.major) =>
       until("nothing is left to do", async () => {
         const observed = await primary.catalog.read(contentsRequestsOf(spec));
-        const { steps, impossible } = planCatalog(spec, observed, [], [], featureLevel);
+        const { steps, impossible } = planCatalog(spec, { ...observed, major });
         if (steps.length === 0) return impossible.map(({ reason }) => reason).join(" ");
         const failures = await primary.catalog.run(steps.map(({ statement }) => statement));
         expect(failures.filter((failure) => failure?.isPassing === false)).toEqual([]);
@@ -82,10 +82,10 @@ describePrimary(
       run("copy", "ALTER TABLE wired DROP CONSTRAINT wired_pkey, REPLICA IDENTITY FULL");
     });
 
-    test("below feature level 7 it is the superuser's, who runs that code, and the tables are found", async () => {
+    test("as planned for 15 it is the superuser's, who runs that code, and the tables are found", async () => {
       write();
       wires.take();
-      expect(await settle(6)).toBe("");
+      expect(await settle(declare(EVERY), 15)).toBe("");
       await untilArrived();
       write();
       await untilArrived();
@@ -100,14 +100,14 @@ describePrimary(
 
     if (!hasRoles)
       test("on 15 it stays so, and all that a write runs is found", async () => {
-        expect(await settle(7)).toBe("");
+        expect(await settle()).toBe("");
         expect(owner()).toBe("postgres");
         run("shop", "CREATE TABLE plain (id int); ALTER PUBLICATION every ADD TABLE plain");
         run(
           "copy",
           "CREATE TABLE plain (id serial CHECK (id > 0), at timestamptz DEFAULT now()); ALTER TABLE plain OWNER TO app",
         );
-        expect(await settle(7)).toBe("");
+        expect(await settle()).toBe("");
         const isFound = async () =>
           (await exposed())?.here.some(({ table }) => table === "copy.public.plain");
         run(
@@ -149,7 +149,7 @@ describePrimary(
     if (hasRoles)
       test("a running one gets a role without powers, and misses no change (T12)", async () => {
         write();
-        expect(await settle(7)).toBe("");
+        expect(await settle()).toBe("");
         write();
         await untilArrived();
         expect(owner()).toStartWith("guacamole_subscription_");
@@ -169,7 +169,7 @@ describePrimary(
         for (const tableOwner of ["other", "pg_database_owner", "app"]) {
           run("copy", `ALTER TABLE wired OWNER TO ${tableOwner}`);
           write();
-          expect(await settle(7)).toBe("");
+          expect(await settle()).toBe("");
           await untilArrived();
         }
         expect(
@@ -184,20 +184,20 @@ describePrimary(
       test("a superuser's table gives it no powers: its changes wait until an admin decides", async () => {
         run("copy", "ALTER TABLE wired OWNER TO postgres");
         write();
-        expect(await settle(7)).toContain(wording("tables-of-powerful-role", "postgres"));
+        expect(await settle()).toContain(wording("tables-of-powerful-role", "postgres"));
         run("copy", "ALTER SUBSCRIPTION every OWNER TO postgres");
-        expect(await settle(7)).toBe("");
+        expect(await settle()).toBe("");
         await untilArrived();
         expect((await exposed())?.here).toEqual(ofApp("copy.public.parted"));
         run("copy", "ALTER TABLE wired OWNER TO app");
       });
 
     test("a new one runs an owner's code without powers from its first copy on, except on 15 (T12)", async () => {
-      expect(await settle(7, declare(null))).toBe("");
+      expect(await settle(declare(null))).toBe("");
       expect(ownRoles()).toBe("0");
       run("copy", "TRUNCATE wired, parted");
       wires.take();
-      expect(await settle(7)).toBe("");
+      expect(await settle()).toBe("");
       await untilArrived();
       write();
       await untilArrived();

@@ -105,7 +105,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       await roles.open(role, verifier, Date.now() + LONG_MS);
       const places = [{}, { host: server.socketDirectory }, { dbname: "postgres replication=true" }];
       for (const place of places) expect(connect(server, role, place).said).toContain("pg_hba.conf rejects");
-      // Releases up to 0.7.0 put their roles into no group.
+      // Restored data can have such a role that is in no group.
       server.sql(`REVOKE guacamole_break_glass FROM ${role}`);
       expect(connect(server, role).code === 0).toBe(installation.major < 16);
       await roles.close(role, () => undefined);

@@ -14,7 +14,6 @@ import type {
 } from "../../../src/supervisor/socket/protocol.ts";
 import { answering } from "../../support/answering.ts";
 import { ownMember } from "../../support/own-member.ts";
-import { wording } from "../../support/wording/wording.ts";
 import { createFake, PRIMARY, reignOf, stateOf } from "../api/fixture.ts";
 
 const GRANT: BreakGlassGrant = {
@@ -37,8 +36,7 @@ const GRANT: BreakGlassGrant = {
 class Host {
   readonly fake = createFake();
   readonly done: string[] = [];
-  /** Null: the supervisor is of an older release. */
-  guarded: readonly SupervisedGrantStatus[] | null = [];
+  guarded: readonly SupervisedGrantStatus[] = [];
   roles: readonly BreakGlassRole[] = [];
   failing: string | null = null;
   leftBehind: readonly string[] = [];
@@ -106,7 +104,7 @@ class Host {
         return { id, role, durationMs, expiresAtMs, remainingMs: durationMs, why: null };
       });
     }
-    const look = this.guarded === null ? {} : { breakGlass: this.guarded };
+    const look = { breakGlass: this.guarded };
     return { ok: true, look: look as SupervisorReport, localAccess: [] };
   }
 }
@@ -151,12 +149,4 @@ test("roles that gained superuser power meanwhile are reported once, however oft
     by: "m1",
     change: { kind: "note-powerful-roles", role: "guacamole_bg_old", names: ["evil"] },
   });
-});
-
-test("no role is created if the supervisor is too old to guard it, and the member says why", async () => {
-  host.guarded = null;
-  await host.iterate();
-  await host.iterate();
-  expect(host.done).toEqual([]);
-  expect(host.loop.reports().breakGlass?.problem).toContain(wording("older-release"));
 });

@@ -7,11 +7,11 @@ import { withoutPastDrops } from "../../../src/api/roles/declared-section.ts";
 import { stateLookupOf } from "../../../src/api/roles/declared-state.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import type { ClusterId, Epoch } from "../../../src/base/ids.ts";
+import { mapValues } from "../../../src/base/records.ts";
 import { ok } from "../../../src/base/result.ts";
 import { accept } from "../../../src/cluster/applied.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { ClusterEvent } from "../../../src/cluster/command.ts";
-import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import type { PostgresStatus } from "../../../src/cluster/observation.ts";
 import { createRestorePause } from "../../../src/cluster/replication/paused-subscriptions.ts";
 import { withCorrectionsUpdated } from "../../../src/cluster/roles/apply-corrections.ts";
@@ -57,8 +57,8 @@ class Life {
   #wake: (() => void) | null = null;
   #version = 0;
 
-  constructor(featureLevel = FEATURE_LEVEL) {
-    this.fake.state = stateOf({ featureLevel });
+  constructor() {
+    this.fake.state = stateOf();
     const clock: Clock = {
       nowMs: () => this.#nowMs,
       wallMs: () => 5_000,
@@ -166,8 +166,8 @@ class Life {
 
 let life: Life;
 
-async function begin(changes?: DeclaredChanges, featureLevel?: number): Promise<void> {
-  life = new Life(featureLevel);
+async function begin(changes?: DeclaredChanges): Promise<void> {
+  life = new Life();
   if (changes !== undefined) life.declare(changes);
   life.driver.start(life.fake.ports.consensus());
   await life.pass();
@@ -333,9 +333,9 @@ const CREATE_SHOP = { kind: "create-database", database: "shop" } as const;
 const DROP_SHOP = { databases: { shop: { isAbsent: true } } } as const;
 const KEPT = [{ name: "shop", state: "drift", reason: expect.stringContaining(wording("is-not-dropped")) }];
 
-describe.each([6, 7])("a declared drop, at feature level %d", (level) => {
+describe("a declared drop", () => {
   async function dropShop(): Promise<void> {
-    await begin(undefined, level);
+    await begin();
     life.byHand(CREATE_SHOP);
     life.declare(DROP_SHOP);
     await life.pass();
@@ -347,13 +347,13 @@ describe.each([6, 7])("a declared drop, at feature level %d", (level) => {
     life.byHand(CREATE_SHOP);
     await life.pass();
     expect(life.loop.report.problems).toMatchObject(KEPT);
-    life.declare({ ...DROP_SHOP, ...(level < 7 ? {} : { isOrder: true }) });
+    life.declare({ ...DROP_SHOP, isOrder: true });
     await life.pass();
     expect([life.observed.databases.has("shop"), life.loop.report.problems]).toEqual([false, []]);
   });
 
   test("leaves a database that has replaced its own between two looks, while it waited", async () => {
-    await begin(undefined, level);
+    await begin();
     life.byHand(CREATE_SHOP);
     life.failures = { "drop-database": { isPassing: true, message: "in use" } };
     life.declare(DROP_SHOP);
@@ -366,7 +366,7 @@ describe.each([6, 7])("a declared drop, at feature level %d", (level) => {
   });
 
   test("leaves the database that a restore brings back", async () => {
-    await begin(undefined, level);
+    await begin();
     life.byHand(CREATE_SHOP);
     const backup = life.observed;
     life.declare(DROP_SHOP);
@@ -377,7 +377,7 @@ describe.each([6, 7])("a declared drop, at feature level %d", (level) => {
 
   test("leaves a later extension, also after its database is declared anew", async () => {
     const create = { kind: "create-extension", inside: "shop", extension: "hstore" } as const;
-    await begin({ databases: { shop: { extensions: { hstore: {} } } } }, level);
+    await begin({ databases: { shop: { extensions: { hstore: {} } } } });
     life.declare({ databases: { shop: { extensions: { hstore: null } } } });
     await life.pass();
     expect(life.asked).toContain("drop-extension");
@@ -460,18 +460,12 @@ test("a role that is declared absent is dropped again if somebody creates it, bu
 const droppedInEvents = () =>
   life.events.flatMap(({ name, fields }) => (name === "role.dropped" ? [fields["names"]] : []));
 
-test.each([
-  [7, []],
-  [8, ["readers", "readers"]],
-])(
-  "each drop of a role that is declared absent is an event, at feature level %d: %p",
-  async (level, told) => {
-    await begin({ roles: { readers: { isAbsent: true } } }, level);
-    life.byHand({ kind: "create-role", role: "readers", attributes: {} });
-    await life.pass();
-    expect([life.observed.roles.has("readers"), droppedInEvents()]).toEqual([false, told]);
-  },
-);
+test("each drop of a role that is declared absent is an event", async () => {
+  await begin({ roles: { readers: { isAbsent: true } } });
+  life.byHand({ kind: "create-role", role: "readers", attributes: {} });
+  await life.pass();
+  expect([life.observed.roles.has("readers"), droppedInEvents()]).toEqual([false, ["readers", "readers"]]);
+});
 
 describe.each(["correct", "report"] as const)(
   "a command's drop of a role, with the policy to %s",
@@ -527,10 +521,9 @@ describe.each(["correct", "report"] as const)(
 );
 
 test("a role that is created without LOGIN is unopened, until somebody opens or locks it", async () => {
-  await begin(
-    { roles: { opened: {}, locked: {}, left: { password: "first" }, readers: {}, app: { login: true } } },
-    10,
-  );
+  await begin({
+    roles: { opened: {}, locked: {}, left: { password: "first" }, readers: {}, app: { login: true } },
+  });
   expect(life.fake.state?.unopenedRoles).toEqual(["left", "locked", "opened"]);
   life.declare({ roles: { locked: { login: false } } });
   life.byHand({ kind: "alter-role", role: "opened", attributes: { login: true } });
@@ -667,10 +660,9 @@ describe("a correction", () => {
       life.observed = { ...life.observed, databases: new Map([["shop", { ...NEW_DATABASE, inside }]]) };
       await life.pass(15);
     };
-    await begin(
-      { databases: { shop: { schemas: { public: { tables: { "*": { readers: ["select"] } } } } } } },
-      10,
-    );
+    await begin({
+      databases: { shop: { schemas: { public: { tables: { "*": { readers: ["select"] } } } } } },
+    });
     await withoutPrivileges(1);
     await withoutPrivileges(2);
     expect([life.asked.filter((each) => each === "grant-objects").length, announced()]).toEqual([2, []]);
@@ -699,13 +691,6 @@ describe("a correction", () => {
     await restore(backup);
     expect([life.observed.roles.get("web")?.password, announced(), warnings()]).toEqual(["new", [], []]);
   });
-
-  test("is not recorded, and cannot be confirmed, before the upgrade is finished", async () => {
-    await begin({ roles: { web: WEB } }, 9);
-    await alter({ login: false });
-    expect([life.loop.report.corrected.length, announced(), life.noted]).toEqual([1, [], []]);
-    expect(() => life.confirm()).toThrow();
-  });
 });
 
 describe.each([{ isAbsent: true, isOnce: true }, { isAbsent: true }] as const)(
@@ -713,8 +698,8 @@ describe.each([{ isAbsent: true, isOnce: true }, { isAbsent: true }] as const)(
   (drop) => {
     const create = () => life.byHand({ kind: "create-role", role: "kim", attributes: { login: true } });
     const canLogIn = () => life.observed.roles.get("kim")?.login;
-    async function dropAndRestore(drift: "correct" | "report", level: number): Promise<void> {
-      await begin({ drift }, level);
+    async function dropAndRestore(drift: "correct" | "report"): Promise<void> {
+      await begin({ drift });
       create();
       const backup = life.observed;
       life.declare({ roles: { kim: drop } });
@@ -729,7 +714,7 @@ describe.each([{ isAbsent: true, isOnce: true }, { isAbsent: true }] as const)(
     ] as const)(
       "is named after a restore, and with the policy to %s it can log in: %p",
       async (drift, expected) => {
-        await dropAndRestore(drift, 10);
+        await dropAndRestore(drift);
         expect([canLogIn(), life.loop.report.corrected]).toEqual([expected, []]);
         expect(life.loop.status).toMatchObject({
           drift: 0,
@@ -741,12 +726,13 @@ describe.each([{ isAbsent: true, isOnce: true }, { isAbsent: true }] as const)(
       },
     );
 
-    test("is not locked by the upgrade, if an earlier release has restored it", async () => {
-      await dropAndRestore("correct", 9);
+    test("is not locked after a restore that has recorded no target for it", async () => {
+      await dropAndRestore("report");
       await life.restart(() => {
-        life.fake.state = life.fake.state && { ...life.fake.state, featureLevel: FEATURE_LEVEL };
+        const { state } = life.fake;
+        life.fake.state = state && { ...state, dropTargets: mapValues(state.dropTargets ?? {}, () => null) };
       });
-      life.declare({ roles: { other: {} } });
+      life.declare({ drift: "correct", roles: { other: {} } });
       await life.pass();
       expect(canLogIn()).toBe(true);
     });

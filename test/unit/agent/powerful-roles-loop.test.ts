@@ -17,7 +17,7 @@ const BOSS = { ...BLANK, superuser: true };
 
 test("privileged roles are recorded once, and again when they change", async () => {
   const fake = createFake();
-  fake.state = stateOf({ featureLevel: 4 });
+  fake.state = stateOf();
   const roles = new Map([
     ["postgres", BOSS],
     ["ops", memberOf("postgres", "staff")],
@@ -65,10 +65,6 @@ test("privileged roles are recorded once, and again when they change", async () 
     if (isHeard) fake.state = apply(fake.state, command).state;
   };
   const driver = drive(loop, { consensus, clock, log: fake.ports.log });
-  await pass();
-  // Members of release 0.2.0 would not know what to do with it.
-  expect(recorded).toEqual([]);
-  fake.state = stateOf();
   await pass();
   await pass();
   expect(recorded).toHaveLength(1);

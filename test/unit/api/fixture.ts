@@ -31,7 +31,7 @@ import type {
   StandbyStatus,
 } from "../../../src/cluster/observation.ts";
 import type { MachineFacts } from "../../../src/cluster/parameters/machine-facts.ts";
-import type { ServerSetting } from "../../../src/cluster/parameters/server-settings.ts";
+import type { ServerSetting, ServerSettings } from "../../../src/cluster/parameters/server-settings.ts";
 import type { EpochState } from "../../../src/cluster/safety/epoch-state.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
@@ -123,6 +123,7 @@ export const NEXT_AUTHORITY = {
 };
 
 export const MACHINE: MachineFacts = {
+  memoryId: "one host",
   memoryBytes: 16 * 1024 ** 3,
   isMemoryLimited: false,
   cores: 8,
@@ -287,7 +288,7 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
       "before-switchover": (_primaryId, { to }) => ok(to === "m3" ? "the batch run is not over" : null),
       "try-access": () => ok({ kind: "good", version: "15.18" }),
       "describe-host": (id) => ok(hostFactsOf(id === M1 ? fake.existing : err("no PostgreSQL runs there"))),
-      "describe-machine": (id) => (id === M3 ? err("m3 does not answer") : ok(MACHINE)),
+      "describe-machine": (id) => (id === M3 ? err("m3 does not answer") : ok({ ...MACHINE, memoryId: id })),
       reload: (id) => (id === M3 ? err("m3 does not answer") : ok({})),
       "list-forks": (id) => (id === M3 ? err("m3 does not answer") : ok(fake.forks)),
       "read-settings": () => err("no server here"),
@@ -538,6 +539,16 @@ const apis = new WeakMap<Fake["ports"], Api>();
 
 export const read = async <T>(response: Response): Promise<T> => (await response.json()) as T;
 
+/** What a server reports besides its settings, if nobody has changed anything by hand. */
+export const NO_FINDINGS: Omit<ServerSettings, "settings"> = {
+  overrides: {},
+  altered: [],
+  prefixes: [],
+  fileErrors: [],
+  takenOut: [],
+  rewritten: [],
+};
+
 /** As `pg_settings` shows them. */
 export const WORK_MEM: ServerSetting = {
   name: "work_mem",
@@ -551,6 +562,7 @@ export const WORK_MEM: ServerSetting = {
   source: "default",
   sourceFile: null,
   pendingRestart: false,
+  inUse: null,
   description: "Sets the maximum memory to be used for query workspaces.",
 };
 export const CONNECTIONS: ServerSetting = {

@@ -174,10 +174,9 @@ describe("dates", () => {
 
   test("of an intermediate CA are warned of", () => {
     const inUse = using(300);
-    const situation = { state: { featureLevel: FEATURE_LEVEL }, isConfigured: true, inUse };
     const { startsAtMs } = inUse.shown.path;
-    expect(customTlsProblems(situation, startsAtMs)).toEqual([]);
-    expect(customTlsProblems(situation, startsAtMs + 80 * DAY_MS)).toEqual([
+    expect(customTlsProblems({}, inUse, startsAtMs)).toEqual([]);
+    expect(customTlsProblems({}, inUse, startsAtMs + 80 * DAY_MS)).toEqual([
       expect.stringContaining(wording("intermediate-ca")),
     ]);
   });

@@ -281,7 +281,7 @@ test("a changed log setting is seen soon, although the member applies it late an
   await lookTenTimes();
   expect(unwatched()).toBeNull();
   const fatal = { name: "log_min_messages", setting: "fatal" };
-  given.settings = async () => ({ settings: [...SETTINGS.settings, fatal] }) as LogSettings;
+  given.settings = async () => ({ ...SETTINGS, settings: [...SETTINGS.settings, fatal] }) as LogSettings;
   await lookTenTimes();
   expect(unwatched()).toContain("log_min_messages");
 });

@@ -11,7 +11,7 @@ import {
 import type { Parameters } from "../../../../src/cluster/parameters/parameters.ts";
 import { withAbsolutePath } from "../../../../src/postgres/backup/recover-backup.ts";
 import { regex, wording } from "../../../support/wording/wording.ts";
-import { type Fake, living, OPERATOR, read, request, stateOf, WORK_MEM } from "../fixture.ts";
+import { type Fake, living, NO_FINDINGS, OPERATOR, read, request, stateOf, WORK_MEM } from "../fixture.ts";
 
 const DEFAULTS = { archive_mode: "on", archive_timeout: "1min" };
 const IN_WAL = { ...DEFAULTS, ...directoryArchiveCommands("/wal") };
@@ -28,8 +28,7 @@ const specWith = (cluster: Parameters) => ({ ...stateOf().spec, postgres: { para
 
 function having(cluster: Parameters): Fake {
   const fake = living({ spec: specWith(cluster) });
-  fake.hosts["read-settings"] = () =>
-    ok({ settings: [WORK_MEM, ...SETTINGS], prefixes: [], fileErrors: [], takenOut: [] });
+  fake.hosts["read-settings"] = () => ok({ ...NO_FINDINGS, settings: [WORK_MEM, ...SETTINGS] });
   fake.hosts["try-archive"] = () => ok({ problem: null });
   return fake;
 }

@@ -2,13 +2,12 @@ import { describe, expect, test } from "bun:test";
 import type { HbaDocument, HbaExplanationDocument } from "../../../../src/api/hba/access-documents.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import { err, ok } from "../../../../src/base/result.ts";
-import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import type { AccessLines } from "../../../../src/cluster/managed-settings.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import {
   ADMIN,
   type Fake,
-  living as livingAt,
+  living,
   M1,
   M2,
   M3,
@@ -33,7 +32,6 @@ const RULE = {
   method: "scram-sha-256",
 };
 
-const living = (featureLevel = FEATURE_LEVEL) => livingAt({ featureLevel });
 const ask = (
   fake: Fake,
   method: string,
@@ -246,7 +244,7 @@ describe("POST /v1/access/hba/explain", () => {
   });
 
   test("gives no command that would replace a rule with the one inserted for a privileged role", async () => {
-    const fake = livingAt({ powerfulRoles: { boss: [] } });
+    const fake = living({ powerfulRoles: { boss: [] } });
     await ask(fake, "PUT", PATH, { text: "host all all 10.0.0.0/8 ident" });
     const sentenceFor = async (user: string) => (await explain(fake, { user, address: "10.0.0.7" })).sentence;
     expect(await sentenceFor("app")).toContain("hba change");
@@ -295,7 +293,7 @@ describe("POST /v1/access/hba/explain", () => {
 
   test("says how to require TLS, and shows no secret", async () => {
     // Until the privileged roles are known, a rule that was set without `admin` admits nobody by its own method.
-    const fake = livingAt({ powerfulRoles: {} });
+    const fake = living({ powerfulRoles: {} });
     const attempt = { user: "app", address: "10.0.0.7" };
     const { sentence } = await explain(fake, attempt);
     const command = "'guacamole hba change 3 hostssl all all all scram-sha-256'";

@@ -22,10 +22,6 @@ test.each(WAYS)("%s %s marks a rule that was set without admin", async (method, 
   const trusted = living();
   expect((await request(trusted, method, path, body, {}, ADMIN)).ok).toBe(true);
   expect(untrusted(trusted)).toEqual([]);
-  // Members of release 0.2.0 do not know the mark.
-  const old = living({ featureLevel: 4 });
-  expect((await request(old, method, path, body, {}, ACCESS)).ok).toBe(true);
-  expect(old.state?.spec.access).not.toHaveProperty("untrusted");
 });
 
 test("the mark stays if others send the settings back, and is not shown", async () => {

@@ -17,6 +17,7 @@ import {
   M1,
   M2,
   M3,
+  NO_FINDINGS,
   OPERATOR,
   observed,
   PRIMARY,
@@ -57,8 +58,7 @@ function living(pending: readonly string[] = [], over: Parameters<typeof stateOf
 /** Sets the parameters for which the server of m2 itself says that a restart is pending. */
 function setPendingOnServer(fake: Fake, pending: readonly string[]): void {
   const settings = pending.map((name) => ({ ...CONNECTIONS, name, pendingRestart: true }));
-  fake.hosts["read-settings"] = (id) =>
-    ok({ settings: id === M2 ? settings : [], prefixes: [], fileErrors: [], takenOut: [] });
+  fake.hosts["read-settings"] = (id) => ok({ settings: id === M2 ? settings : [], ...NO_FINDINGS });
 }
 
 async function ask<T = OperationDocument>(

@@ -4,7 +4,17 @@ import { describe, expect, test } from "bun:test";
 import type { ParametersDocument } from "../../../../src/api/parameters/parameter-documents.ts";
 import { ok } from "../../../../src/base/result.ts";
 import { ARCHIVE_PARAMETERS } from "../../../../src/cluster/parameters/parameter-rules.ts";
-import { CONNECTIONS, type Fake, living, OPERATOR, read, request, stateOf, WORK_MEM } from "../fixture.ts";
+import {
+  CONNECTIONS,
+  type Fake,
+  living,
+  NO_FINDINGS,
+  OPERATOR,
+  read,
+  request,
+  stateOf,
+  WORK_MEM,
+} from "../fixture.ts";
 
 const ARCHIVING: Readonly<Record<string, string>> = {
   archive_mode: "on",
@@ -17,8 +27,7 @@ const ARCHIVING: Readonly<Record<string, string>> = {
 
 function archiving(): Fake {
   const fake = living({ spec: { ...stateOf().spec, postgres: { parameters: { cluster: ARCHIVING } } } });
-  fake.hosts["read-settings"] = () =>
-    ok({ settings: [WORK_MEM, CONNECTIONS], prefixes: [], fileErrors: [], takenOut: [] });
+  fake.hosts["read-settings"] = () => ok({ ...NO_FINDINGS, settings: [WORK_MEM, CONNECTIONS] });
   return fake;
 }
 

@@ -23,6 +23,7 @@ import {
   M2,
   M3,
   memberOf,
+  NO_FINDINGS,
   OPERATOR,
   observed,
   read,
@@ -62,7 +63,7 @@ function world(over: Partial<ClusterState> = {}): World {
       ({ name }) => names === null || names.includes(name) || name === "max_connections",
     );
     const takenOut = id === M2 ? ["work_mem"] : [];
-    return ok({ settings: said, overrides: made.overrides, prefixes: [], fileErrors: [], takenOut });
+    return ok({ ...NO_FINDINGS, settings: said, overrides: made.overrides, takenOut });
   };
   fake.hosts["try-parameters"] = (_id, { parameters }) => {
     made.tried.push(parameters);

@@ -4,7 +4,7 @@ import { ok } from "../../../../src/base/result.ts";
 import { renderSuggestions } from "../../../../src/cli/parameters/suggest-command.ts";
 import type { ServerSetting } from "../../../../src/cluster/parameters/server-settings.ts";
 import { regex, wording } from "../../../support/wording/wording.ts";
-import { checkedApi, createFake, stateOf, VIEWER } from "../fixture.ts";
+import { checkedApi, createFake, NO_FINDINGS, stateOf, VIEWER } from "../fixture.ts";
 
 function setting(name: string, value: string, unit: string | null): ServerSetting {
   return {
@@ -19,6 +19,7 @@ function setting(name: string, value: string, unit: string | null): ServerSettin
     source: "default",
     sourceFile: null,
     pendingRestart: false,
+    inUse: null,
     description: "",
   };
 }
@@ -26,7 +27,7 @@ function setting(name: string, value: string, unit: string | null): ServerSettin
 async function suggest(query: string) {
   const settings = [setting("shared_buffers", "16384", "8kB"), setting("work_mem", "40960", "kB")];
   const fake = createFake();
-  fake.hosts["read-settings"] = () => ok({ settings, prefixes: [], fileErrors: [], takenOut: [] });
+  fake.hosts["read-settings"] = () => ok({ ...NO_FINDINGS, settings });
   fake.state = stateOf();
   const request = new Request(`http://member.test/v1/parameters/suggest${query}`, {
     headers: { authorization: `Bearer ${VIEWER}` },

@@ -178,7 +178,7 @@ describe("the limits of a database", () => {
   const statusOf = async (fake: Fake, body: object) =>
     (await request(fake, "PATCH", `${PATH}/orders`, body)).status;
 
-  test("admit 2,000 tenants with their grants and a publication, once the upgrade is finished", async () => {
+  test("admit 2,000 tenants with their grants and a publication", async () => {
     const schemas = entries(2_000, {
       owner: "sales",
       privileges: { app: ["usage"] },
@@ -187,7 +187,6 @@ describe("the limits of a database", () => {
       defaultPrivileges: { sales: { tables: { app: ["select", "insert", "update", "delete"] } } },
     });
     const body = { schemas, publications: { feed: { tables: entries(2_000, { orders: {} }) } } };
-    expect(await statusOf(living({ featureLevel: 8 }), body)).toBe(422);
     expect(await statusOf(living(), body)).toBe(200);
   });
 

@@ -7,7 +7,17 @@ import { isScramVerifier } from "../../../../src/base/scram.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { DeclaredProblem } from "../../../../src/cluster/roles/catalog.ts";
 import { verbatim, wording } from "../../../support/wording/wording.ts";
-import { CONNECTIONS, type Fake, living, read, request, SECRET, stateOf, WORK_MEM } from "../fixture.ts";
+import {
+  CONNECTIONS,
+  type Fake,
+  living,
+  NO_FINDINGS,
+  read,
+  request,
+  SECRET,
+  stateOf,
+  WORK_MEM,
+} from "../fixture.ts";
 
 const PATH = "/v1/access/roles";
 const ACCESS = `gcm_access-1_${SECRET}`;
@@ -21,8 +31,7 @@ function looked(fake: Fake, problems: readonly DeclaredProblem[] = []): void {
 }
 
 describe("settings of a role", () => {
-  const serverSettings = async () =>
-    ok({ settings: [WORK_MEM, CONNECTIONS], prefixes: [], fileErrors: [], takenOut: [] });
+  const serverSettings = async () => ok({ ...NO_FINDINGS, settings: [WORK_MEM, CONNECTIONS] });
 
   test("are refused if the primary's server would not accept them; earlier settings do not matter", async () => {
     const fake = living();
@@ -163,8 +172,7 @@ describe("a role's password", () => {
   test("is hashed with the server's number of iterations", async () => {
     const fake = living();
     const setting = { ...WORK_MEM, name: "scram_iterations", setting: "10000" };
-    fake.hosts["read-settings"] = () =>
-      ok({ settings: [setting], prefixes: [], fileErrors: [], takenOut: [] });
+    fake.hosts["read-settings"] = () => ok({ ...NO_FINDINGS, settings: [setting] });
     await request(fake, "PUT", `${PATH}/app`, { password: "x" });
     expect(wishOf(fake, "app")?.password).toStartWith("SCRAM-SHA-256$10000:");
   });

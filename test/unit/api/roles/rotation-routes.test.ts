@@ -7,10 +7,9 @@ import type { RoleDocument, RotationResultDocument } from "../../../../src/api/r
 import type { SpecAppliedDocument, SpecDocument } from "../../../../src/api/spec/spec-documents.ts";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
 import { err, ok } from "../../../../src/base/result.ts";
-import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { parseHba } from "../../../../src/cluster/hba/hba-text.ts";
 import { wording } from "../../../support/wording/wording.ts";
-import { type Fake, living, read, request, SECRET } from "../fixture.ts";
+import { type Fake, living, read, request, SECRET, stateOf } from "../fixture.ts";
 
 const PATH = "/v1/access/roles";
 const ROTATION = `${PATH}/app/rotation`;
@@ -22,8 +21,8 @@ const roleOf = async (fake: Fake) => read<RoleDocument>(await request(fake, "GET
 const instant = (ms: number) => new Date(ms).toISOString();
 
 /** A clock that the test moves. */
-function declaring(featureLevel = FEATURE_LEVEL) {
-  const fake = living({ featureLevel });
+function declaring() {
+  const fake = living();
   const time = { nowMs: Date.parse("2027-01-01T00:00:00Z") };
   Object.assign(fake.ports, { clock: { ...fake.ports.clock, wallMs: () => time.nowMs } });
   return { fake, time };
@@ -283,14 +282,10 @@ describe("a spec from before the rotation", () => {
     request(fake, "PUT", "/v1/spec?passwords=true", { declared });
   const rotate = (fake: Fake) => request(fake, "POST", ROTATION, { password: "fresh", overlapSeconds: 0 });
 
-  test.each([
-    [9, "leaked"],
-    [10, "leaked"],
-    [10, null],
-  ])(
-    "changes nothing at level %d with the password %p, and is refused with another",
-    async (level, password) => {
-      const { fake } = declaring(level);
+  test.each(["leaked", null])(
+    "changes nothing with the password %p, and is refused with another",
+    async (password) => {
+      const { fake } = declaring();
       const roles = { app: { login: true, validUntil: null, password } };
       await apply(fake, { roles });
       for (const _ of ["first", "second", "third"]) {
@@ -315,10 +310,13 @@ describe("a spec from before the rotation", () => {
   );
 
   test("has its password ignored with a notice, if the one before the rotation is not known", async () => {
-    const { fake } = declaring(9);
-    await apply(fake, { roles: { app: {} } });
-    await rotate(fake);
-    await rotate(fake);
+    const { fake } = declaring();
+    // This is a second rotation that was stored without `selfVerifier`.
+    const logins = { newest: "b", previous: { login: "a", until: instant(0) } } as const;
+    const roles = {
+      app: { since: 1, isTrusted: true, rotation: { overlapSeconds: 86_400 }, logins },
+    } as const;
+    fake.state = stateOf({ spec: { ...stateOf().spec, declared: { revision: 1, roles } } });
     const { changes, notices } = await read<SpecAppliedDocument>(
       await apply(fake, { roles: { app: { password: "x" } } }),
     );
@@ -366,21 +364,6 @@ describe("a role's lock and expiry", () => {
       expect(
         (await read<RoleDocument>(await request(fake, "PATCH", `${PATH}/app`, lifted))).wish,
       ).toMatchObject(lifted);
-    },
-  );
-
-  test.each([[{ login: false }], [{ validUntil }]])(
-    "%j cannot meet a rotation while an older release may be primary",
-    async (limit) => {
-      const { fake } = declaring(9);
-      await request(fake, "PUT", `${PATH}/app`, limit);
-      expect(await codeOf(await request(fake, "POST", ROTATION, { password: "x" }))).toBe(
-        "409 feature-level-low",
-      );
-      await request(fake, "PUT", `${PATH}/app`, { login: true, validUntil: null });
-      await request(fake, "POST", ROTATION, { password: "x" });
-      expect(Object.keys(wishOf(fake) ?? {}).sort()).toEqual(["isTrusted", "logins", "rotation", "since"]);
-      expect(await codeOf(await request(fake, "PATCH", `${PATH}/app`, limit))).toBe("409 feature-level-low");
     },
   );
 

@@ -148,12 +148,9 @@ test.each<[string, PostgresStatus]>([
 test.each([ok(false), err("no answer")])(
   "a member that seems well is named if it answers %j",
   async (answer) => {
-    const [finished, unfinished] = [await cluster(), await cluster({ featureLevel: 9 })];
-    for (const fake of [finished, unfinished])
-      fake.hosts["catch-up"] = (id) => (id === M3 ? answer : ok(true));
-    expect(await noticesOf(finished, REVOKE_TOKEN)).toContain("m3, which has not confirmed");
-    // A member of an older release would refuse the call, however well it is.
-    expect(await noticesOf(unfinished, REVOKE_TOKEN)).toBe("");
+    const fake = await cluster();
+    fake.hosts["catch-up"] = (id) => (id === M3 ? answer : ok(true));
+    expect(await noticesOf(fake, REVOKE_TOKEN)).toContain("m3, which has not confirmed");
   },
 );
 
@@ -199,12 +196,8 @@ describe("a linked site", () => {
     expect(await refused.json()).toMatchObject({ hint: expect.stringContaining(`linked site ${name}`) });
   });
 
-  test("is named for break-glass access only while it may run an older release", async () => {
+  test("is not named for break-glass access, which its hosts reject", async () => {
     const call: Call = ["POST", "/v1/access/break-glass", { reason: "INC-4711", address: "10.0.0.7" }];
     expect(await noticesOf(await linked(), call)).toBe("");
-    const older = await linked({ featureLevel: 9 });
-    expect(await noticesOf(older, call)).toContain(`linked site ${name}`);
-    const revoke: Call = ["DELETE", `/v1/access/break-glass/${older.state?.breakGlass?.[0]?.id}`];
-    expect(await noticesOf(older, revoke)).toContain(`linked site ${name}`);
   });
 });

@@ -85,13 +85,6 @@ test("of two creators at two members, the one whose commit comes second is refus
   expect(fake.state?.spec.declared?.roles?.["app"]?.connectionLimit).toBe(1);
 });
 
-test("a primary of an older release cannot say that a publication's name is free", async () => {
-  const fake = cluster();
-  fake.hosts["object-names"] = () => ok({ role: [], database: ["sales"] });
-  const path = "/v1/replication/publications/sales/app";
-  expect(await outcome(fake, "PUT", path, {}, CREATE_ONLY)).toBe("409 feature-level-low");
-});
-
 test.each([
   ["POST", "/v1/pause", { reason: "work" }],
   ["PATCH", "/v1/members/m2", { zone: "b" }],

@@ -85,12 +85,11 @@ describe("the section members", () => {
     expect(tagsOf(fake)).toEqual([["a", 0], UNTAGGED, UNTAGGED]);
   });
 
-  test("is refused with the rest, without its scope, and beside older members", async () => {
+  test("is refused with the rest, and without its scope", async () => {
     const [fake, tags] = [living(), { members: file.members }];
     const elsewhere = { ...tags, placement: { preferredZone: "c" } };
     expect(await refusal(fake, "PUT", "/v1/spec", elsewhere)).toBe("invalid-request");
     expect(await refusal(fake, "PUT", "/v1/spec", tags, VIEWER)).toBe("scope-insufficient");
-    expect(await refusal(living({ featureLevel: 6 }), "PUT", "/v1/spec", tags)).toBe("feature-level-low");
   });
 });
 
@@ -206,19 +205,17 @@ describe("a spec before there is data", () => {
     expect((await init(8)).status).toBe(202);
   });
 
-  test("is tuned only for new data, when every member reports its hardware and is of this release", async () => {
-    const init = async (featureLevel: number, machine: MachineFacts | null, more = {}) => {
-      const fake = living({ ...EMPTY, featureLevel });
+  test("is tuned only for new data, when every member reports its hardware", async () => {
+    const init = async (machine: MachineFacts | null, more = {}) => {
+      const fake = living(EMPTY);
       fake.local = statusOf(M1, { kind: "absent" });
       if (machine !== null) fake.hosts["describe-machine"] = () => ok(machine);
       const { status } = await request(fake, "POST", "/v1/cluster/initialize", { tune: "web", ...more });
       return [status, fake.state?.initialization?.options.parameters?.["shared_buffers"]];
     };
-    const shared = { ...MACHINE, memoryBytes: 12 * 1024 ** 3, memoryId: "one host" };
-    expect(await init(8, shared)).toEqual([202, "1GB"]);
-    expect(await init(8, shared, { method: "existing" })).toEqual([422, undefined]);
-    expect(await init(8, null)).toEqual([409, undefined]);
-    expect(await init(8, MACHINE)).toEqual([409, undefined]);
-    expect(await init(7, shared)).toEqual([409, undefined]);
+    const shared = { ...MACHINE, memoryBytes: 12 * 1024 ** 3 };
+    expect(await init(shared)).toEqual([202, "1GB"]);
+    expect(await init(shared, { method: "existing" })).toEqual([422, undefined]);
+    expect(await init(null)).toEqual([409, undefined]);
   });
 });

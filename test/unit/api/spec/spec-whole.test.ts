@@ -22,6 +22,7 @@ import {
   M1,
   M2,
   M3,
+  NO_FINDINGS,
   observed,
   PRIMARY,
   read,
@@ -79,8 +80,7 @@ const FULL: ClusterSpec = {
 let fake: Fake;
 beforeEach(() => {
   fake = living({ spec: FULL });
-  fake.hosts["read-settings"] = () =>
-    ok({ settings: [WORK_MEM, CONNECTIONS], prefixes: [], fileErrors: [], takenOut: [] });
+  fake.hosts["read-settings"] = () => ok({ ...NO_FINDINGS, settings: [WORK_MEM, CONNECTIONS] });
 });
 
 const tokenOf = (scope: Scope) => `gcm_${scope}-1_${SECRET}`;

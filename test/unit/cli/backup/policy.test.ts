@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { ok } from "../../../../src/base/result.ts";
 import type { StanzaStatus } from "../../../../src/cluster/backup/backup-tool.ts";
 import { regex, wording, wordingLike } from "../../../support/wording/wording.ts";
-import { applyCommands, M1, observed, PRIMARY, statusOf, WORK_MEM } from "../../api/fixture.ts";
+import { applyCommands, M1, NO_FINDINGS, observed, PRIMARY, statusOf, WORK_MEM } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
@@ -103,7 +103,7 @@ test.each<[Omit<StanzaStatus, "name">, unknown[]]>([
   member.fake.hosts["read-settings"] = () => {
     const wanted = member.fake.state?.spec.postgres?.parameters?.cluster ?? {};
     const applied = settings.map((each) => ({ ...each, setting: wanted[each.name] ?? "" }));
-    return ok({ settings: applied, prefixes: [], fileErrors: [], takenOut: [] });
+    return ok({ ...NO_FINDINGS, settings: applied });
   };
   member.onSleep = () => {
     member.fake.local = statusOf(M1, PRIMARY, { stanza: { name: "orders", ...found } });

@@ -12,6 +12,7 @@ import {
   applyCommands,
   CONNECTIONS,
   M1,
+  NO_FINDINGS,
   PRIMARY,
   read,
   request,
@@ -33,8 +34,7 @@ function begin(cluster: Parameters, backups: BackupsSpec, over: Partial<ClusterS
   const spec = { ...stateOf().spec, postgres: { parameters: { cluster } }, backups };
   fake.state = stateOf({ spec, ...over });
   fake.commands.length = 0;
-  fake.hosts["read-settings"] = () =>
-    ok({ settings: [WORK_MEM, CONNECTIONS], prefixes: [], fileErrors: [], takenOut: [] });
+  fake.hosts["read-settings"] = () => ok({ ...NO_FINDINGS, settings: [WORK_MEM, CONNECTIONS] });
   applyCommands(fake);
 }
 beforeEach(() => begin(ON, BACKUPS));

@@ -7,7 +7,16 @@ import { err, ok } from "../../../../src/base/result.ts";
 import { isChangingRequest } from "../../../../src/cli/client/after-change.ts";
 import { ApiClient } from "../../../../src/cli/client/client.ts";
 import { wording } from "../../../support/wording/wording.ts";
-import { applyCommands, CONNECTIONS, M3, observed, STOPPED, statusOf, WORK_MEM } from "../../api/fixture.ts";
+import {
+  applyCommands,
+  CONNECTIONS,
+  M3,
+  NO_FINDINGS,
+  observed,
+  STOPPED,
+  statusOf,
+  WORK_MEM,
+} from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
@@ -18,10 +27,8 @@ beforeEach(async () => {
   applyCommands(member.fake);
   member.fake.hosts["read-settings"] = () =>
     ok({
+      ...NO_FINDINGS,
       settings: [WORK_MEM, { ...CONNECTIONS, pendingRestart: isPending }],
-      prefixes: [],
-      fileErrors: [],
-      takenOut: [],
     });
 });
 afterEach(() => member.close());
@@ -59,7 +66,7 @@ describe("config set --restart", () => {
   test("does not say that no restart is needed while a server does not answer", async () => {
     reportApplied([]);
     member.fake.observations.set(M3, observed(statusOf(M3, STOPPED)));
-    const answer = ok({ settings: [WORK_MEM, CONNECTIONS], prefixes: [], fileErrors: [], takenOut: [] });
+    const answer = ok({ ...NO_FINDINGS, settings: [WORK_MEM, CONNECTIONS] });
     member.fake.hosts["read-settings"] = (id) => (id === M3 ? err("it does not run") : answer);
     const said = await member.guacamole([
       "config",

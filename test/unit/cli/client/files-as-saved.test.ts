@@ -11,7 +11,7 @@ import { parseSpecFile } from "../../../../src/cli/spec/read-spec.ts";
 import { socketPathIn } from "../../../../src/config/config-file.ts";
 import { ClientAuthority } from "../../../support/identity/client-authority.ts";
 import { wording } from "../../../support/wording/wording.ts";
-import { applyCommands } from "../../api/fixture.ts";
+import { applyCommands, NO_FINDINGS } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
@@ -19,7 +19,7 @@ let directory: string;
 beforeEach(async () => {
   member = await startFakeMember();
   applyCommands(member.fake);
-  member.fake.hosts["read-settings"] = () => ok({ settings: [], prefixes: [], fileErrors: [], takenOut: [] });
+  member.fake.hosts["read-settings"] = () => ok({ ...NO_FINDINGS, settings: [] });
   directory = mkdtempSync(join(tmpdir(), "saved-"));
 });
 afterEach(async () => {
@@ -227,7 +227,7 @@ describe("values", () => {
     expect(member.fake.commands).toEqual([]);
   });
 
-  test("a plain number of milliseconds works as in release 0.2.0", async () => {
+  test("a plain number of milliseconds is accepted", async () => {
     const { out } = await guacamole("topology", "set", "--calm", "15000", "-o", "json");
     expect(JSON.parse(out).failover.calmMs).toBe(15_000);
   });

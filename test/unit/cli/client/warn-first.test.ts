@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { ok } from "../../../../src/base/result.ts";
 import type { CliPorts } from "../../../../src/cli/client/ports.ts";
 import { wording } from "../../../support/wording/wording.ts";
-import { applyCommands, stateOf, WORK_MEM } from "../../api/fixture.ts";
+import { applyCommands, NO_FINDINGS, stateOf, WORK_MEM } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
@@ -55,8 +55,7 @@ describe("on a terminal", () => {
   test("a restart for new preloaded libraries first names those that go", async () => {
     const name = "shared_preload_libraries";
     const loaded = { ...WORK_MEM, name, type: "string", context: "postmaster", setting: "pgaudit" } as const;
-    member.fake.hosts["read-settings"] = () =>
-      ok({ settings: [loaded], prefixes: [], fileErrors: [], takenOut: [] });
+    member.fake.hosts["read-settings"] = () => ok({ ...NO_FINDINGS, settings: [loaded] });
     member.fake.hosts["try-parameters"] = () => ok({ kind: "fits" });
     member.fake.state = stateOf();
     member.onSleep = () => member.interrupt.abort();

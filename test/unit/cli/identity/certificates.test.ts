@@ -74,7 +74,6 @@ describe("certificates", () => {
     };
     const { code, out, err } = await member.guacamole(["certificates", "rotate-authority"]);
     expect([code, out]).toEqual([0, wording("cluster-certificate-authority")]);
-    // At feature level 4 the log has the words of release 0.2.0.
     expect(err).toContain(verbatim("every member trusts both"));
     expect(member.fake.state?.authority.certificatePem).toBe(NEXT_AUTHORITY.certificatePem);
   });

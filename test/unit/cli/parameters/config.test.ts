@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { ok } from "../../../../src/base/result.ts";
 import { regex, wording } from "../../../support/wording/wording.ts";
-import { applyCommands, CONNECTIONS, M2, WORK_MEM } from "../../api/fixture.ts";
+import { applyCommands, CONNECTIONS, M2, NO_FINDINGS, WORK_MEM } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 const RANGE = `${wording("value-range", "64", "2147483647")}${wording("value-unit", "kB")}`;
@@ -14,10 +14,8 @@ beforeEach(async () => {
   applyCommands(member.fake);
   member.fake.hosts["read-settings"] = (id: string) =>
     ok({
+      ...NO_FINDINGS,
       settings: [WORK_MEM, { ...CONNECTIONS, pendingRestart: pending && id === M2 }],
-      prefixes: [],
-      fileErrors: [],
-      takenOut: [],
     });
 });
 afterEach(() => member.close());
@@ -77,7 +75,7 @@ describe("config", () => {
 
   test("lists each member's values of ALTER SYSTEM", async () => {
     const altered = [{ name: "app.tenant", value: "7" }];
-    const said = { settings: [], prefixes: [], fileErrors: [], takenOut: [] };
+    const said = { ...NO_FINDINGS, settings: [] };
     member.fake.hosts["read-settings"] = (id: string) => ok({ ...said, altered: id === M2 ? altered : [] });
     expect((await guacamole(["config", "diff"])).out).toBe(
       `${wording("alter-system-has-set", "m2", "app.tenant", "7")}\n`,

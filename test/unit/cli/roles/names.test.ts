@@ -191,12 +191,6 @@ test("forgetting a rotated role names the login that stays", async () => {
   });
 });
 
-test("until the upgrade is finished a drop lasts as earlier releases have it, and says so", async () => {
-  member.fake.state = stateOf({ featureLevel: 7 });
-  expect((await run("role drop contractor")).out).toContain("guacamole role forget");
-  expect(roleOf("contractor")).not.toHaveProperty("isOnce");
-});
-
 test("with JSON as output, a name is told of after a success, and a refusal is nothing but JSON", async () => {
   const hint = expect.stringContaining(wording("did-you-mean-name", "contractor"));
   expect(await run("role drop contracter -o json")).toMatchObject({ code: 0, err: hint });

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ok } from "../../../../src/base/result.ts";
 import { wording } from "../../../support/wording/wording.ts";
-import { applyCommands, CONNECTIONS, WORK_MEM } from "../../api/fixture.ts";
+import { applyCommands, CONNECTIONS, NO_FINDINGS, WORK_MEM } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
@@ -16,8 +16,7 @@ beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), "spec-"));
   file = join(directory, "spec.yaml");
   applyCommands(member.fake);
-  member.fake.hosts["read-settings"] = () =>
-    ok({ settings: [WORK_MEM, CONNECTIONS], prefixes: [], fileErrors: [], takenOut: [] });
+  member.fake.hosts["read-settings"] = () => ok({ ...NO_FINDINGS, settings: [WORK_MEM, CONNECTIONS] });
 });
 afterEach(async () => {
   await member.close();

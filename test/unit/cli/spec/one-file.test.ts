@@ -9,7 +9,7 @@ import { saltOf, scramVerifier } from "../../../../src/base/scram.ts";
 import { parseSpecFile } from "../../../../src/cli/spec/read-spec.ts";
 import { specOfSite } from "../../../../src/cli/spec/spec-of-site.ts";
 import { regex, wording } from "../../../support/wording/wording.ts";
-import { applyCommands, CONNECTIONS, M1, statusOf, WORK_MEM } from "../../api/fixture.ts";
+import { applyCommands, CONNECTIONS, M1, NO_FINDINGS, statusOf, WORK_MEM } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
@@ -18,8 +18,7 @@ beforeEach(async () => {
   member = await startFakeMember();
   directory = mkdtempSync(join(tmpdir(), "one-file-"));
   applyCommands(member.fake);
-  member.fake.hosts["read-settings"] = () =>
-    ok({ settings: [WORK_MEM, CONNECTIONS], prefixes: [], fileErrors: [], takenOut: [] });
+  member.fake.hosts["read-settings"] = () => ok({ ...NO_FINDINGS, settings: [WORK_MEM, CONNECTIONS] });
 });
 afterEach(async () => {
   await member.close();

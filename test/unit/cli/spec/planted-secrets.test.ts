@@ -7,13 +7,22 @@ import type { RoleDocument } from "../../../../src/api/roles/role-documents.ts";
 import { defined } from "../../../../src/base/assert.ts";
 import { ok } from "../../../../src/base/result.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
-import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { leavesOf } from "../../../../src/cluster/spec/spec-history.ts";
 import type { MemberProcessOptions } from "../../../../src/host/member-options.ts";
 import { createMemberBundleFile } from "../../../../src/host/monitoring/member-sources.ts";
 import type { Probe } from "../../../../src/postgres/probe.ts";
 import { examplePath, operationsOf } from "../../../support/openapi-requests.ts";
-import { ADMIN, DOCUMENT, read, request, SCOPES, SECRET, stateOf, WORK_MEM } from "../../api/fixture.ts";
+import {
+  ADMIN,
+  DOCUMENT,
+  NO_FINDINGS,
+  read,
+  request,
+  SCOPES,
+  SECRET,
+  stateOf,
+  WORK_MEM,
+} from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 /** Each marker names its kind: a password, a secret by its name, a value from a file, a password in a text, a command's key, a rule's. */
@@ -80,6 +89,7 @@ function serverSettings() {
   const values = Object.entries({ archive_command: "", restore_command: "", search_path: "", ...cluster });
   const texts = values.filter(([name]) => name !== "work_mem" && !name.includes("."));
   return {
+    ...NO_FINDINGS,
     settings: [
       WORK_MEM,
       ...texts.map(([name, setting]) => ({
@@ -94,9 +104,6 @@ function serverSettings() {
       values.map(([name, value]) => [name, { count: 1, first: [{ role: "app", database: null, value }] }]),
     ),
     altered: values.map(([name, value]) => ({ name, value })),
-    prefixes: [],
-    fileErrors: [],
-    takenOut: [],
   };
 }
 
@@ -239,20 +246,13 @@ test("a rollback of the parameters brings an earlier secret back", async () => {
   expect(state().spec.postgres?.parameters?.cluster?.["app.jwt"]).toBe("PLANTED-file");
 });
 
-test("a file is applied before the upgrade is finished, and applying it afterwards masks its earlier entries, too", async () => {
-  member.fake.state = stateOf({ featureLevel: 7 });
-  const text =
-    "postgres: {parameters: {cluster: {app.jwt: {file: file}, app.cache: 'redis://:PLANTED-text@cache'}}}";
-  const { notices, changes } = JSON.parse(await applied(text, ["--output", "json"]));
-  expect([String(notices).includes("app.jwt"), markersIn(JSON.stringify(changes))]).toEqual([true, []]);
-  expect(member.fake.commands.map(({ change }) => "fromFiles" in change)).toEqual([false]);
-  // Members of 0.5.0 store the same.
-  expect(markersIn(JSON.stringify(member.fake.events))).toEqual(["file", "text"]);
+test("applying a value from a file masks the earlier entries of that name, too", async () => {
+  await applied("postgres: {parameters: {cluster: {app.jwt: PLANTED-file}}}");
+  expect(markersIn(JSON.stringify(member.fake.events))).toEqual(["file"]);
 
-  member.fake.state = { ...state(), featureLevel: FEATURE_LEVEL };
   await request(member.fake, "PUT", "/v1/spec?fromFiles=app.jwt", { failover: null }, {}, tokenOf("viewer"));
   expect(state().fromFiles).toBeUndefined();
-  await applied(text);
+  await applied("postgres: {parameters: {cluster: {app.jwt: {file: file}}}}");
   for (const path of ["/v1/audit", "/v1/spec/history", "/v1/spec?export=true"]) {
     const answer = await (await request(member.fake, "GET", path, undefined, {}, ADMIN)).text();
     expect([path, answer.includes("app.jwt"), markersIn(answer)]).toEqual([path, true, []]);

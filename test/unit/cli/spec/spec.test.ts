@@ -7,7 +7,7 @@ import { ok } from "../../../../src/base/result.ts";
 import type { CliPorts } from "../../../../src/cli/client/ports.ts";
 import type { DeclaredProblem } from "../../../../src/cluster/roles/catalog.ts";
 import { regex, wording } from "../../../support/wording/wording.ts";
-import { applyCommands, CONNECTIONS, WORK_MEM } from "../../api/fixture.ts";
+import { applyCommands, CONNECTIONS, NO_FINDINGS, WORK_MEM } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 const RANGE = wording("value-range", "64", "2147483647");
@@ -20,8 +20,7 @@ beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), "spec-"));
   file = join(directory, "spec.yaml");
   applyCommands(member.fake);
-  member.fake.hosts["read-settings"] = () =>
-    ok({ settings: [WORK_MEM, CONNECTIONS], prefixes: [], fileErrors: [], takenOut: [] });
+  member.fake.hosts["read-settings"] = () => ok({ ...NO_FINDINGS, settings: [WORK_MEM, CONNECTIONS] });
 });
 afterEach(async () => {
   await member.close();

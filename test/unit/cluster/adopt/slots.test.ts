@@ -8,7 +8,6 @@ import { combineParts } from "../../../../src/cluster/adopt/part.ts";
 import type { FoundSlot, SlotFacts } from "../../../../src/cluster/adopt/slot-facts.ts";
 import { planSlots } from "../../../../src/cluster/adopt/slots.ts";
 import { planStandbys } from "../../../../src/cluster/adopt/standbys.ts";
-import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { droppedSlotsAtInitialization } from "../../../../src/cluster/replication/apply-slots.ts";
 import { isNeededForAdoption } from "../../../../src/cluster/replication/replication-slots.ts";
 import { historyOf, SLOTS } from "../../../support/adopt/slots-and-rules.ts";
@@ -47,9 +46,8 @@ function underPatroni(hosts: readonly Partial<HostFacts>[], ...permanent: readon
   }));
 }
 
-function planned(hosts: readonly Partial<HostFacts>[], version = "17.10", featureLevel = FEATURE_LEVEL) {
-  const seen = takeoverOf({ version }, [{}, {}], hosts);
-  const takeover = { ...seen, state: { ...seen.state, featureLevel } };
+function planned(hosts: readonly Partial<HostFacts>[], version = "17.10") {
+  const takeover = takeoverOf({ version }, [{}, {}], hosts);
   const { state } = takeover;
   const plan = combineParts([planSlots(takeover), planLogicalReplication(takeover)]);
   const nameOf = (id: string) => state.members.find((member) => member.id === id)?.name;
@@ -112,12 +110,6 @@ describe("physical slots at a takeover", () => {
     expect([awaited("none"), awaited("ready")]).toEqual([[true], [false]]);
     expect(droppedSlotsAtInitialization({ ...state, droppedSlots })).toEqual({ droppedSlots: [] });
     expect(droppedSlotsAtInitialization(state)).toEqual({});
-  });
-
-  test("are left to people while members of an earlier release may be there", () => {
-    const plan = planned([host(1, [slot("two", "10.0.0.2")]), host(2, [], "two")], "17.10", 5);
-    expect(plan.dropped).toEqual([]);
-    expect(plan.toDo.join()).toContain("pg_drop_replication_slot('two')");
   });
 });
 

@@ -204,8 +204,8 @@ describe("what the replacement waits for", () => {
   const both = { trusted: ["f-old", "f-new"] };
   test.each([
     ["a member that is not heard", trust, null, "silent"],
-    ["one that says nothing of it", trust, says({}), "old-release"],
-    ["one of which nothing of certificates is known", trust, undefined, "old-release"],
+    ["one that says nothing of it", trust, says({}), "unreported"],
+    ["one of which nothing of certificates is known", trust, undefined, "unreported"],
     ["one that trusts one of the two", trust, says({ trusted: ["f-old"], issuer: "f-old" }), "trust"],
     ["no certificate, before any is signed", trust, says({ ...both, issuer: "f-old" }), null],
     ["one that shows the former one's", sign, says({ ...both, issuer: "f-old" }), "certificate"],

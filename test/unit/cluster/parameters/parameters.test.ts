@@ -34,6 +34,7 @@ function setting(name: string, over: Partial<ServerSetting> = {}): ServerSetting
     source: "default",
     sourceFile: null,
     pendingRestart: false,
+    inUse: null,
     description: "",
     ...over,
   };
@@ -260,6 +261,9 @@ describe("a change of parameters", () => {
       prefixes: more.map(({ name }) => name.split(".")[0] ?? ""),
       fileErrors: [],
       takenOut: [],
+      overrides: {},
+      altered: [],
+      rewritten: [],
     },
     ...over,
   });

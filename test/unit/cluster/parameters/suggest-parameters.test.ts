@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import type { MachineFacts } from "../../../../src/cluster/parameters/machine-facts.ts";
+import type { MachineResources } from "../../../../src/cluster/parameters/machine-facts.ts";
 import {
   hostShareOf,
   initialParameters,
@@ -12,7 +12,7 @@ import {
 } from "../../../../src/cluster/parameters/suggest-parameters.ts";
 
 const GB = 1024 ** 3;
-const MACHINE: MachineFacts = {
+const MACHINE: MachineResources = {
   memoryBytes: 16 * GB,
   isMemoryLimited: false,
   cores: 8,
@@ -20,7 +20,7 @@ const MACHINE: MachineFacts = {
   diskBytes: 500 * GB,
 };
 
-function values(facts: Partial<MachineFacts> = {}, workload: Workload = "mixed", connections?: number) {
+function values(facts: Partial<MachineResources> = {}, workload: Workload = "mixed", connections?: number) {
   const suggested = suggestParameters({ ...MACHINE, ...facts }, workload, connections);
   return Object.fromEntries(suggested.map(({ name, value }) => [name, value]));
 }
@@ -62,9 +62,9 @@ describe("suggestParameters()", () => {
       { ...MACHINE, memoryId: "a" },
       { ...MACHINE, memoryId: "b" },
     ];
-    const all = [one, one, other, MACHINE, MACHINE];
+    const all = [one, one, other];
     expect(hostShareOf(one, all)).toMatchObject({ memoryBytes: 8 * GB, diskBytes: 250 * GB });
-    expect(all.map((each) => hostShareOf(each, all).memoryBytes / GB)).toEqual([8, 8, 16, 16, 16]);
+    expect(all.map((each) => hostShareOf(each, all).memoryBytes / GB)).toEqual([8, 8, 16]);
   });
 
   test("fits a new cluster's segments and its own number of connections", () => {
@@ -135,7 +135,7 @@ describe("suggestParameters()", () => {
   });
 
   test("uses the smallest value of several machines", () => {
-    const other: MachineFacts = {
+    const other: MachineResources = {
       memoryBytes: 8 * GB,
       isMemoryLimited: true,
       cores: 16,

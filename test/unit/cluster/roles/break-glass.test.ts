@@ -136,7 +136,6 @@ describe("break-glass access", () => {
     } as typeof strict.spec;
     const once = accepted(strict, { kind: "change-spec", generation: strict.generation, spec: fewer }, "ann");
     expect([needed(once, "ann"), needed(once, "bob")]).toEqual([2, 1]);
-    expect(needed({ ...byAnn, featureLevel: 4 }, "ann")).toBe(0);
   });
 
   test("counts each approver once", () => {

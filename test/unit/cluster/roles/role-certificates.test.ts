@@ -70,22 +70,19 @@ describe("certificates of roles", () => {
       expect(said(state, unknown)).toMatchObject({ state, outcome: { code: "role-certificate-unknown" } });
   });
 
-  test.each([
-    [9, ["aa"]],
-    [10, ["aa", "bb"]],
-  ])("of a rotated role's logins are revoked with the role's, at level %d: %j", (featureLevel, expected) => {
+  test("of a rotated role's logins are revoked with the role's", () => {
     const logins = { newest: "a", previous: { login: "self", until: "2027-01-01T00:00:00.000Z" } } as const;
     const declare = ({ generation }: ClusterState, app: object): Change => ({
       kind: "declare",
       generation,
       changes: { roles: { app: { ...app, logins }, plain: {} } },
     });
-    let state = clusterState({ featureLevel });
+    let state = clusterState();
     state = done(state, declare(state, {}));
     for (const [serial, role] of Object.entries({ aa: "app", bb: "app_a", cc: "plain_a" }))
       state = done(state, note(serial, 9_000, role));
-    expect(revoked(done(state, revoke(null)))).toEqual(expected);
-    expect(revoked(done(state, declare(state, { isAbsent: true })))).toEqual(expected);
+    expect(revoked(done(state, revoke(null)))).toEqual(["aa", "bb"]);
+    expect(revoked(done(state, declare(state, { isAbsent: true })))).toEqual(["aa", "bb"]);
   });
 
   test("that were revoked are not forgotten because of a clock that is ahead, as long as there is room", () => {

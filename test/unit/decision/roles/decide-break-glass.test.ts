@@ -62,8 +62,7 @@ describe("a member with a break-glass grant", () => {
     expect(steps({ roles: [FOUND] })).toEqual([]);
   });
 
-  test("creates no role if the supervisor cannot guard it, or if it has ended there or by the wall clock", () => {
-    expect(steps({ guarded: null })).toEqual([]);
+  test("creates no role if it has ended on the supervisor or by the wall clock", () => {
     expect(steps({ guarded: [OVER] })).toEqual([]);
     expect(steps({ nowWallMs: HOUR })).toEqual([]);
   });
@@ -72,9 +71,8 @@ describe("a member with a break-glass grant", () => {
     expect(steps({ roles: [FOUND], guarded: [OVER] })).toEqual(["close-role"]);
     expect(steps({ roles: [FOUND], nowWallMs: HOUR })).toEqual(["close-role"]);
     expect(steps({ grants: [ENDED], guarded: [OVER], roles: [FOUND] })).toEqual(["close-role"]);
-    expect(steps({ grants: [], guarded: [], roles: [FOUND] })).toEqual(["close-role"]);
     // A new primary that never heard of its grant: it came with replication.
-    expect(steps({ grants: [], guarded: null, roles: [FOUND] })).toEqual(["close-role"]);
+    expect(steps({ grants: [], guarded: [], roles: [FOUND] })).toEqual(["close-role"]);
   });
 
   test("gives it to the supervisor on standbys too, and changes no roles there", () => {
