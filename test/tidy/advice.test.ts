@@ -62,6 +62,7 @@ const MAY_ONLY_NAME = /^src\/(?:cluster\/|cli\/.*(?:commands?|program)\.ts$)/;
 
 /** Messages name these as the place for a change, or as a command that was typed or printed in full before. */
 const ONLY_NAMED = [
+  "adopt",
   "completion",
   "config set",
   "hba add",

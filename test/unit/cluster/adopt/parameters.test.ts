@@ -167,3 +167,10 @@ test("a clone does not get the primary's separate WAL directory, and the plan sa
   expect(warningsOf([{}, {}], { walDirectory: "/wal" })).toEqual([]);
   expect(warningsOf([{}, null], {})).toEqual([]);
 });
+
+test("a value in the files that is not in effect is named, because the running one is taken over", () => {
+  const { warnings = [] } = planParameters(
+    takeoverOf({ pending: [{ name: "shared_buffers", value: "2GB" }] }),
+  );
+  expect(warnings.filter((each) => each.includes("shared_buffers = 2GB"))).toHaveLength(1);
+});
