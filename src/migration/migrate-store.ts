@@ -2,7 +2,7 @@
  * Migrates the store of one stopped member. Its term, its vote and the end of its log stay as they are, so the
  * members need not be equally far, and Raft elects one that has every committed entry.
  */
-import { existsSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { LogIndex } from "../base/ids.ts";
 import { apply } from "../cluster/apply.ts";
@@ -10,6 +10,7 @@ import type { Command } from "../cluster/command.ts";
 import { decodeEntry } from "../cluster/command-codec.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import { removeDurably, writeDurably } from "../disk/durable-file.ts";
+import { unlessMissingSync } from "../disk/missing.ts";
 import { openDatabase, runInTransaction } from "../store/database.ts";
 import { withDatabaseCopy } from "../store/recover.ts";
 import { SqliteLogStore } from "../store/sqlite-log-store.ts";
@@ -41,10 +42,10 @@ export function readUnappliedCommands(databasePath: string): readonly Command[] 
  */
 export function migrateStore(databasePath: string, state: ClusterState, stamp: MigrationStamp): string {
   const copyPath = `${databasePath}.before-migration`;
+  // The copy always has a WAL file, so that whoever puts it back also replaces the migrated database's WAL.
   for (const suffix of ["", "-wal"]) {
-    const [from, to] = [`${databasePath}${suffix}`, `${copyPath}${suffix}`];
-    if (existsSync(from)) writeDurably(to, (write) => write(readFileSync(from)));
-    else removeDurably(to);
+    const bytes = unlessMissingSync(() => readFileSync(`${databasePath}${suffix}`)) ?? "";
+    writeDurably(`${copyPath}${suffix}`, (write) => write(bytes));
   }
   const database = openDatabase(databasePath);
   try {

@@ -41,10 +41,12 @@ export function whyNotMigrated(
     (before, command) => defined(apply(before, command).state, "no command removes the state"),
     beginMigration(state, stamp),
   );
-  for (const { id, kind, status } of latest.operations) {
-    const what = UNINTERRUPTIBLE_OPERATIONS[kind];
-    if (status === "running" && what !== undefined)
-      return `${what} is under way (operation ${id}). Start the former release on all hosts, and let the operation end or cancel it. If other hosts are migrated already, start those, and run this command again`;
-  }
-  return null;
+  // Release 0.3.0 lists no operation for an adoption.
+  const isAdopting = latest.acceptedLoss?.isRestored === true;
+  const running = latest.operations.filter(({ status }) => status === "running").map(({ kind }) => kind);
+  const [what] = [...running, ...(isAdopting ? (["restore-adopt"] as const) : [])].flatMap(
+    (kind) => UNINTERRUPTIBLE_OPERATIONS[kind] ?? [],
+  );
+  if (what === undefined) return null;
+  return `${what} is under way. Start the former release on all hosts, and let the operation end or cancel it. If other hosts are migrated already, start those, and run this command again`;
 }

@@ -157,7 +157,7 @@ const COMPUTING_TESTS: Runs = [
     "test/simulation/bootstrap",
   ),
   { path: "test/simulation/raft", environment: { SEEDS: "100" } },
-  ...units("peer"),
+  ...units("peer", "migration"),
   ...units("decision", "raft", "cluster", "supervisor", "agent", "system", "postgres", "bootstrap"),
   ...units("support", "base", "console", "demo", "disk", "faults", "packaging", "soak"),
   ...paths("test/transcripts"),

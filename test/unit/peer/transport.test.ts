@@ -4,6 +4,7 @@ import { connect as connectPlainly, createServer, type Socket } from "node:net";
 import { connect, type TLSSocket } from "node:tls";
 import type { ClusterId, LogIndex, MemberId, Term } from "../../../src/base/ids.ts";
 import type { Log } from "../../../src/base/log.ts";
+import { FEATURE_LEVEL, OLDER_RELEASE_REMEDY, OLDEST_LEVEL } from "../../../src/cluster/feature-level.ts";
 import type { MemberStatus } from "../../../src/cluster/observation.ts";
 import { createAuthority } from "../../../src/peer/certificates.ts";
 import { type ConnectionLimits, silentChecksBeforeClose } from "../../../src/peer/connection.ts";
@@ -58,6 +59,7 @@ async function start(
   port = freePort(),
   limits: Partial<ConnectionLimits> = {},
   disk?: DiskMismatchEvidence,
+  clusterLevel = OLDEST_LEVEL,
 ): Promise<Peer> {
   const journal = new Journal();
   const messages: Message[] = [];
@@ -91,6 +93,7 @@ async function start(
     log,
     events,
     limits,
+    clusterLevel: () => clusterLevel,
     ...(disk && { disk }),
   });
   open.push(transport);
@@ -580,6 +583,44 @@ describe("strangers", () => {
       await journal.saw(regex`^peer.(unreachable|refused) .*${wording("recovery-epoch")}`);
       expect(journal.lines.join()).not.toContain("connected 0");
     }
+  });
+
+  test("of the previous release are refused once the cluster has left its level", async () => {
+    const one = await start(
+      await identityFor(authority, CLUSTER, M1),
+      freePort(),
+      {},
+      undefined,
+      FEATURE_LEVEL,
+    );
+    const hello = { protocol: 1, clusterId: CLUSTER, memberId: M2, recoveryEpoch: 0, purpose: "raft" };
+    const socket = await dial(one.address, await identityFor(authority, CLUSTER, M2));
+    socket.write(encodeFrame("hello", Buffer.from(JSON.stringify(hello))));
+    expect(await one.journal.saw(/^peer.refused/)).toContain(OLDER_RELEASE_REMEDY);
+  });
+
+  test("of an older release are refused at their first status, and from then on at their hello", async () => {
+    const one = await start(await identityFor(authority, CLUSTER, M1));
+    const connect = async (life: string, featureLevel: number) => {
+      const hello = {
+        protocol: 1,
+        clusterId: CLUSTER,
+        memberId: M2,
+        recoveryEpoch: 0,
+        purpose: "raft",
+        life,
+      };
+      const said = { status: { ...status, memberId: M2, featureLevel }, ageMs: 0 };
+      const socket = await dial(one.address, await identityFor(authority, CLUSTER, M2));
+      socket.write(encodeFrame("hello", Buffer.from(JSON.stringify(hello))));
+      socket.write(encodeFrame("status", Buffer.from(JSON.stringify(said))));
+    };
+    await connect("older", OLDEST_LEVEL - 1);
+    expect(await one.journal.saw(/^peer.malformed/)).toContain(OLDER_RELEASE_REMEDY);
+    await connect("older", OLDEST_LEVEL - 1);
+    expect(await one.journal.saw(/^peer.refused/)).toContain(OLDER_RELEASE_REMEDY);
+    await connect("upgraded", OLDEST_LEVEL);
+    await one.journal.saw(/^status/);
   });
 
   test("that contradict their certificate, or send an oversized frame or nonsense, are disconnected", async () => {

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import type { ClusterId, LogIndex, MemberId, Term } from "../../../src/base/ids.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import { encodeCommand } from "../../../src/cluster/command-codec.ts";
+import type { ClusterState } from "../../../src/cluster/state.ts";
 import { loadIdentity } from "../../../src/store/identity.ts";
 import { readMarker, storePaths, writeMarker } from "../../../src/store/marker.ts";
 import {
