@@ -63,8 +63,8 @@ export async function performAction(action: Action, postgres: LocalPostgres): Pr
       const ask = (supervisorAction: SupervisorAction) =>
         postgres.supervisor.request(requestOf(supervisorAction, postgres));
       let response = await ask(action);
-      // A supervisor of an older release does not stop a running standby in order to clone it, so the member
-      // stops it and asks again.
+      // The supervisor stops only a standby in order to clone it, so the member stops any other server and
+      // asks again.
       if (!response.ok && response.code === "running" && action.kind === "clone") {
         const stopped = await ask({ kind: "stop", mode: "fast" });
         response = stopped.ok ? await ask(action) : stopped;

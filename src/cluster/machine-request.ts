@@ -136,8 +136,7 @@ export const MACHINE_MESSAGES = {
    *
    * With `replace`, the copy is made next to the old directory. The old directory is then moved aside, and
    * retained until the new one streams (`discard-aside`). A standby that runs on the old data is stopped once
-   * the copy is known to start. A supervisor of an older release instead refuses the request (`running`)
-   * until the standby has been stopped.
+   * the copy is known to start.
    */
   clone: message({
     request: {
@@ -221,12 +220,10 @@ export const MACHINE_MESSAGES = {
    * (`no-lease`) unless the supervisor holds a valid lease for this epoch.
    *
    * `reloads` and `promotes` bundle the `reload` and `promote` requests that would follow, which saves round
-   * trips during a failover. The answer has `wentOn` if the supervisor has carried them out too. Releases
-   * before 0.5.0 ignore both fields.
+   * trips during a failover. The answer has `wentOn` if the supervisor has carried them out too.
    *
    * `fork` is the position at which this epoch's history leaves the standby's timeline. The supervisor
-   * terminates a torn WAL record there before the standby follows the new primary. Releases before 0.6.0
-   * ignore `fork`.
+   * terminates a torn WAL record there before the standby follows the new primary.
    */
   configure: message({
     request: {
@@ -281,10 +278,7 @@ export const MACHINE_MESSAGES = {
    * PostgreSQL, and terminates the WAL receiver.
    */
   pledge: message({ request: { epoch }, deadlineMs: 10_000 }),
-  /**
-   * Writes the timeline history files that this epoch's primary is missing. Releases before 0.6.0 never
-   * report such a file as missing.
-   */
+  /** Writes the timeline history files that this epoch's primary is missing. */
   "write-history": message({ request: { epoch, timeline: timelineId, ancestors }, deadlineMs: 10_000 }),
   /**
    * Deletes the old data directory that a clone has moved aside. The member requests this once the new data

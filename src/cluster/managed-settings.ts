@@ -10,8 +10,7 @@ export interface Upstream {
   readonly host: string;
   readonly port: number;
   /**
-   * If set, connections go to these IP addresses, and `host` is not resolved. If absent, `host` is resolved,
-   * as it always is under supervisors before 0.6.0.
+   * If set, connections go to these IP addresses, and `host` is not resolved. If absent, `host` is resolved.
    */
   readonly addresses?: readonly string[];
   /** True if the upstream server asks members for their password (see `Member.asksPassword`). */
@@ -57,7 +56,7 @@ export interface DelayedReplay {
    * Set if an operator has chosen a point in time for this standby. With `untilMs`, the supervisor reads
    * ahead in the WAL, and stops replay before the locks and drops of transactions that are open at that time.
    * Without `untilMs`, a server that the supervisor starts replays nothing new. This field is not part of the
-   * settings' hash, and supervisors before 0.5.0 ignore it.
+   * settings' hash.
    */
   readonly ahead?: {
     /**
@@ -112,7 +111,7 @@ export interface ManagedSettings {
   readonly toleratesAlterSystem?: true;
   /**
    * The members whose certificates are accepted for replication connections, sorted. If absent, every member
-   * certificate is accepted, as in release 0.2.0.
+   * certificate is accepted.
    */
   readonly memberIds?: readonly MemberId[];
   /**
@@ -133,7 +132,7 @@ export interface ManagedSettings {
   /**
    * The timeline beyond which a server that starts must not recover, because its data is kept for the commits
    * on that timeline. If absent, the server follows the newest timeline. This field is not part of the
-   * settings' hash, and supervisors before 0.7.0 ignore it.
+   * settings' hash.
    */
   readonly keptTimeline?: TimelineId;
   /**

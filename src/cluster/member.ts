@@ -66,7 +66,7 @@ export interface Member extends MemberAddresses {
   readonly noted?: RecordedData;
   /**
    * The member's data in which commits were last found that a failover has lost. Absent if there was none, or
-   * if an operator has chosen that data since. The field needs feature level 9.
+   * if an operator has chosen that data since.
    */
   readonly kept?: KeptData;
   /**
@@ -104,10 +104,7 @@ export interface ChecksumFailure {
 }
 
 export interface Damage extends ChecksumFailure {
-  /**
-   * The id of the data directory that contains the page. Empty if the member's supervisor is of a release
-   * without such ids.
-   */
+  /** The id of the data directory that contains the page. Empty if the directory had no id. */
   readonly dataId: string;
   /**
    * The time up to which an operator has confirmed the checksum failures. If absent, the damage raises a

@@ -3,7 +3,7 @@
  * holds that status. An epoch is one primary's term of office, and a pledge is a standby's record on disk
  * that it accepts no more WAL of an epoch.
  *
- * Statuses travel between members of different releases, so every field keeps its spelling, and an older
+ * Statuses travel between members of different releases, so every field keeps its spelling, and the previous
  * release omits the fields that it does not know. An optional field of the type `true` is absent where it
  * would be false.
  */
@@ -70,12 +70,12 @@ export interface MemberStatus
    * dropped.
    */
   readonly bootId: string;
-  /** A number that increases with each start of the member process. Older releases omit it. */
-  readonly life?: number;
+  /** A number that increases with each start of the member process. */
+  readonly life: number;
   /** A number that increases with each status of one member process. */
   readonly sequence: number;
-  /** An index that the Raft log on the member's disk has reached at least. Older releases omit it. */
-  readonly logIndex?: LogIndex;
+  /** An index that the Raft log on the member's disk has reached at least. */
+  readonly logIndex: LogIndex;
   readonly postgres: PostgresStatus;
   /**
    * The supervisor's fencing state, including its pledge, which is its record on disk that it accepts no more
@@ -96,18 +96,14 @@ export interface MemberStatus
    * cannot report where its WAL ends, and may be unknown even then.
    */
   readonly reach?: WalEndBounds;
-  /**
-   * When the supervisor has seen a server on the data volume. Absent if no server was seen yet. Older
-   * releases omit it.
-   */
+  /** When the supervisor has seen a server on the data volume. Absent if no server was seen yet. */
   readonly presence?: VolumePresence;
   /** The progress of long work that is running on this member, such as a clone. Null if there is none. */
   readonly work: WorkProgress | null;
-  /** Set if a clone or a rewind keeps failing. Older releases omit it. */
+  /** Set if a clone or a rewind keeps failing. */
   readonly copyTrouble?: CopyProblem;
   /**
    * The progress of a checkpoint, shutdown, recovery or promotion that takes long. Absent if there is none.
-   * Older releases omit it.
    */
   readonly headway?: ProgressReport;
   /** A code for what the member is doing or waiting for (`decision/reasons.ts`). */
@@ -119,20 +115,20 @@ export interface MemberStatus
   readonly leading: LeaderActivity | null;
   /** The version of the guacamole binary. */
   readonly version: string;
-  /** The version and commit of the guacamole binary. Older releases omit it. */
-  readonly release?: string;
+  /** The version and commit of the guacamole binary. */
+  readonly release: string;
   /**
    * The status of the supervisor, the process that runs PostgreSQL and continues without the member. Absent
    * if there is none, or if it is unknown.
    */
   readonly supervisor?: SupervisorStatus;
   /** The highest feature level that this binary understands. */
-  readonly featureLevel?: number;
+  readonly featureLevel: number;
   /**
    * When this host first ran a release with its present `featureLevel`, in milliseconds since 1970. The value
-   * is 0 if the host has had that level from the start. Release 0.2.0 omits it.
+   * is 0 if the host has had that level from the start.
    */
-  readonly upgradedAtMs?: number;
+  readonly upgradedAtMs: number;
   /**
    * The kernel's state of the postmaster process. Null if there is no postmaster, and absent if the state is
    * unknown.
@@ -142,41 +138,31 @@ export interface MemberStatus
   readonly unansweredMs?: number;
   /**
    * The epoch whose lease has expired on this host, so that the supervisor stopped PostgreSQL. Absent if no
-   * lease has expired. Older releases omit it.
+   * lease has expired.
    */
   readonly leaseEndedIn?: Epoch;
-  /**
-   * For how long the appointed primary has served no clients. Absent if it serves clients, or never did.
-   * Older releases omit it.
-   */
+  /** For how long the appointed primary has served no clients. Absent if it serves clients, or never did. */
   readonly downMs?: number;
   /**
    * The time since this member process found PostgreSQL cleanly stopped, or saw the shutdown of its host stop
-   * the primary. Absent if neither happened, or if the member has seen a primary run since. Older releases
-   * omit it.
+   * the primary. Absent if neither happened, or if the member has seen a primary run since.
    */
   readonly afterCleanStopMs?: number;
   /** The settings that make new sessions read-only. Absent if there are none, or if that is unknown. */
   readonly readOnly?: ReadOnlyDefaults;
   /** The disks that PostgreSQL uses, as the supervisor reports them. Absent if unknown. */
   readonly disks?: readonly DiskStatus[];
-  /**
-   * The file systems of this host that are full or nearly full. Absent if there are none. Older releases omit
-   * it.
-   */
+  /** The file systems of this host that are full or nearly full. Absent if there are none. */
   readonly lowDisks?: readonly LowDisk[];
   /** The results of the member's test connections and test writes. Absent while no tests run. */
   readonly checks?: HealthCheckStatus;
-  /**
-   * Whether each database can be used on this host. Absent if no database was tested yet. Older releases omit
-   * it.
-   */
+  /** Whether each database can be used on this host. Absent if no database was tested yet. */
   readonly databases?: DatabasesStatus;
   /** The parameters with a pending restart. Absent if none are known. */
   readonly pendingRestart?: readonly string[];
   /**
    * The settings in the host's configuration file that have no effect, each as a clause about the member that
-   * gives the reason. Absent if all settings are in effect. Older releases omit it.
+   * gives the reason. Absent if all settings are in effect.
    */
   readonly notInForce?: readonly string[];
   /**
@@ -184,7 +170,7 @@ export interface MemberStatus
    * there are none.
    */
   readonly keysInData?: readonly string[];
-  /** The directory with the logs of PostgreSQL and the pooler. Witnesses and older releases omit it. */
+  /** The directory with the logs of PostgreSQL and the pooler. Witnesses omit it. */
   readonly stateDirectory?: string;
   /**
    * Why the member cannot log in to PostgreSQL as superuser. Absent if the login works, or if that is
@@ -195,7 +181,7 @@ export interface MemberStatus
   readonly idleSlots?: readonly IdleSlot[];
   /**
    * The replication slots that PostgreSQL has invalidated, except the slots of members. Absent if there are
-   * none. Older releases omit it.
+   * none.
    */
   readonly lostSlots?: readonly NamedSlot[];
   /**
@@ -252,7 +238,7 @@ export interface MemberStatus
   readonly isRuleUnproven?: true;
   /**
    * Set while the supervisor makes a WAL file that this server needs to serve a standby
-   * (`postgres/wal/brief-timelines.ts`). Releases before 0.9.0 make none, and ignore the field.
+   * (`postgres/wal/brief-timelines.ts`). The previous release makes none, and ignores the field.
    */
   readonly isCopyingWal?: true;
   /**
@@ -273,7 +259,7 @@ export interface MemberStatus
   readonly obstacles?: Obstacles;
   /**
    * Set if the primary has too few free WAL senders or connections for the members. Only a primary reports
-   * it, and older releases omit it.
+   * it.
    */
   readonly crowding?: ConnectionShortages;
   /**
@@ -291,10 +277,7 @@ export interface MemberStatus
    * the standby has no such list to read.
    */
   readonly cache?: CacheStatus;
-  /**
-   * The member's background loops that have been failing for a while. Absent if there are none. Older
-   * releases omit it.
-   */
+  /** The member's background loops that have been failing for a while. Absent if there are none. */
   readonly failingLoops?: readonly { readonly name: string; readonly problem: string }[];
   /** The state of forwarding the audit trail to syslog. Absent if syslog is not configured. */
   readonly syslog?: SyslogStatus;
@@ -316,30 +299,23 @@ export interface MemberStatus
    * The status of this host's PgBouncer. Absent if the host's configuration file has no `[pooler]` section.
    */
   readonly pooler?: PoolerStatus;
-  /** Set while the member's host or pod is shutting down. Older releases omit it. */
+  /** Set while the member's host or pod is shutting down. */
   readonly ending?: HostShutdownStatus;
   /**
    * The status of the member's Kubernetes pod. Absent if the host's configuration file has no `[kubernetes]`
    * section.
    */
   readonly pod?: PodStatus;
-  /**
-   * True if the host's configuration file has the tag that directs readers to other standbys. Older releases
-   * omit it.
-   */
+  /** True if the host's configuration file has the tag that directs readers to other standbys. */
   readonly isNoLoadBalance?: true;
-  /** When this member's certificates expire. Older releases omit it. */
+  /** When this member's certificates expire. */
   readonly certificates?: CertificatesStatus;
   /**
    * The newest set of synchronous standbys that this member knew when it created the status. Whatever the
-   * status reports about `synchronous_standby_names` refers to that set. Absent if there is no primary. Older
-   * releases omit it.
+   * status reports about `synchronous_standby_names` refers to that set. Absent if there is no primary.
    */
   readonly cohortKnown?: SyncStandbysId;
-  /**
-   * The newest version of the spec that is completely applied on this member. Absent if none is yet. Older
-   * releases omit it.
-   */
+  /** The newest version of the spec that is completely applied on this member. Absent if none is yet. */
   readonly spec?: AppliedSpecVersion;
   /** The lease under which PostgreSQL may run as primary. Absent or null if there is no lease. */
   readonly lease?: { readonly epoch: Epoch; readonly remainingMs: number } | null;
@@ -384,10 +360,7 @@ export interface SuperuserLoginProblem {
 export interface ArchiveFailure {
   readonly wal: string;
   readonly lastTakenAt: number | null;
-  /**
-   * True if the file has waited for minutes although PostgreSQL has counted no failure. Older releases omit
-   * it.
-   */
+  /** True if the file has waited for minutes although PostgreSQL has counted no failure. */
   readonly isStalled?: boolean;
 }
 
@@ -443,7 +416,7 @@ export type SharedLimitValues = Readonly<
 export interface AccessStatus {
   /** The revision of the rules that PostgreSQL uses. */
   readonly revision: number | null;
-  /** The revision of the rules that the member last tried to apply. Older supervisors omit it. */
+  /** The revision of the rules that the member last tried to apply. */
   readonly askedRevision?: number | null;
   /** Why the configured rules are not known to be in effect. */
   readonly problem: string | null;
@@ -502,10 +475,7 @@ export interface DiskStatus {
   readonly totalBytes: number;
   /** True if the disk has no space for the test file. */
   readonly isFull: boolean;
-  /**
-   * True if the disk tests do not hang, but fail with an error other than a full disk. Releases before 0.6.0
-   * omit it.
-   */
+  /** True if the disk tests do not hang, but fail with an error other than a full disk. */
   readonly isRefusing?: true;
 }
 
@@ -535,7 +505,7 @@ export interface HealthCheckStatus {
   readonly postmasterStoppedMs: number | null;
   /**
    * How a stalled or full disk affects this primary. Null if PostgreSQL works despite such a disk, and absent
-   * if the server is not a primary with such a disk. Releases before 0.6.0 omit it.
+   * if the server is not a primary with such a disk.
    */
   readonly hindrance?: DiskImpairment | null;
   /**
@@ -543,11 +513,11 @@ export interface HealthCheckStatus {
    * member's own roles.
    */
   readonly refusal?: LastingRefusal;
-  /** Set while the tests wait for a lock, which is not treated as a failure. Older releases omit it. */
+  /** Set while the tests wait for a lock, which is not treated as a failure. */
   readonly lockWait?: LockWait;
   /**
    * How long ago this standby last accepted a new test session, and how far it had replayed before that.
-   * Absent if it has accepted none. Older releases omit it.
+   * Absent if it has accepted none.
    */
   readonly admitted?: { readonly agoMs: number; readonly replayedLsn: Lsn };
   /**
@@ -562,19 +532,13 @@ export interface HealthCheckStatus {
 export interface LeaderActivity {
   readonly reason: string;
   readonly text: string;
-  /**
-   * For how long `reason` has been unchanged. The value may be capped at five seconds. Release 0.2.0 omits
-   * it.
-   */
-  readonly heldMs?: number;
+  /** For how long `reason` has been unchanged. The value may be capped at five seconds. */
+  readonly heldMs: number;
   /** The leader's latest decision about the voters. Absent if it has made none yet. */
   readonly voters?: { readonly reason: string; readonly text: string };
   /** What the primary's failback to its preferred zone is waiting for. Absent if no failback is waiting. */
   readonly returnWaits?: FailbackWait;
-  /**
-   * The member that will be appointed once it has shown that it can replay its WAL. Releases before 0.7.0 omit
-   * it.
-   */
+  /** The member that will be appointed once it has shown that it can replay its WAL. */
   readonly awaitedId?: MemberId;
 }
 
@@ -595,7 +559,7 @@ export interface FencingState {
   readonly timelines: readonly TimelineEpoch[];
   /**
    * The id of the data directory that this state describes. The directory's marker file has the same id.
-   * Absent if the directory has no WAL yet. Older releases omit it.
+   * Absent if the directory has no WAL yet.
    */
   readonly dataId?: string;
   /** The ids of the latest data directories that clones have replaced. Absent if there are none. */
@@ -607,12 +571,9 @@ export interface WorkProgress {
   readonly phase: string;
   readonly doneBytes: number | null;
   readonly totalBytes: number | null;
-  /** The time since the copying started. Absent if nothing is being copied. Older releases omit it. */
+  /** The time since the copying started. Absent if nothing is being copied. */
   readonly copyingMs?: number;
-  /**
-   * For how long the program of a clone or a rewind has made no progress. Absent if no such program runs.
-   * Older releases omit it.
-   */
+  /** For how long the program of a clone or a rewind has made no progress. Absent if no such program runs. */
   readonly stillMs?: number;
 }
 
@@ -690,10 +651,7 @@ interface RunningServerStatus extends ObservedRestorePause {
   readonly timeline: TimelineId;
   /** When the server started, by its host's wall clock. Absent if unknown. */
   readonly startedAtMs?: number;
-  /**
-   * The running server's version, such as `17.5`. Absent if it has not been read through SQL. Releases before
-   * 0.6.0 omit it.
-   */
+  /** The running server's version, such as `17.5`. Absent if it has not been read through SQL. */
   readonly version?: string;
   /**
    * True if data checksums are off. Use `status/checksums.ts` to read this field, because its absence does
@@ -714,19 +672,19 @@ export interface StandbyStatus extends RunningServerStatus {
   readonly replayedLsn: Lsn;
   /**
    * When the last replayed transaction ended, by the primary's wall clock. Absent if none was replayed since
-   * the server started. Releases before 0.7.0 omit it.
+   * the server started.
    */
   readonly replayedAtMs?: number;
   /**
    * The speed of replay (`failover/replay-forecast.ts`). `bytesPerSecond` is null if the rate is unknown, and
-   * the field is absent if nothing is known. Releases before 0.5.0 omit it.
+   * the field is absent if nothing is known.
    */
   readonly pace?: { readonly bytesPerSecond: number | null; readonly isSlow?: true };
   readonly walReceiver: WalReceiver | null;
   /**
    * For how long the standby has received no WAL although it could have accepted some. The value is 0 while
    * the standby waits for its own replay or disk, and for a moment after contact with its upstream returns.
-   * Absent while the stream works. Releases before 0.5.0 omit it.
+   * Absent while the stream works.
    */
   readonly unfedMs?: number;
   /**
@@ -736,12 +694,12 @@ export interface StandbyStatus extends RunningServerStatus {
   readonly isReplayingOwnWal?: true;
   /**
    * The position of a damaged WAL record. The standby has confirmed WAL up to `receivedLsn`, but a promotion
-   * would keep only the WAL before this record. Absent if no damage is known. Releases before 0.6.0 omit it.
+   * would keep only the WAL before this record. Absent if no damage is known.
    */
   readonly damagedAtLsn?: Lsn;
   /**
    * True if the standby has pledged, and neither its replay nor its files have shown yet that a promotion
-   * would reach `receivedLsn`. Releases before 0.7.0 omit it.
+   * would reach `receivedLsn`.
    */
   readonly isReplayUnproven?: true;
   /** True if a query blocks replay (`max_standby_streaming_delay`). */
@@ -825,9 +783,7 @@ export interface PrimaryStatus extends RunningServerStatus {
    * that is unknown.
    */
   readonly commitWaitMs?: number | null;
-  /**
-   * True if the server has been primary long enough for standbys to connect. Releases before 0.6.0 omit it.
-   */
+  /** True if the server has been primary long enough for standbys to connect. */
   readonly isEstablished?: true;
   /**
    * The start of the oldest WAL that the primary still has. A standby that needs older WAL must fetch it from
@@ -853,8 +809,8 @@ export interface SynchronousStatus {
 
 /** A row of `pg_stat_replication`. */
 export interface StandbyConnection {
-  /** The process id of the WAL sender. Older releases omit it. */
-  readonly pid?: number;
+  /** The process id of the WAL sender. */
+  readonly pid: number;
   readonly name: string;
   /** The WAL sender's state: `startup`, `catchup`, `streaming`, `backup` or `stopping`. */
   readonly state: string;
@@ -916,9 +872,8 @@ export interface Observation {
 }
 
 /**
- * The status fields of a standby that still replays its own WAL. They include a made-up WAL receiver for
- * leaders of older releases, which do not know `isReplayingOwnWal`. It makes such a leader wait, instead of
- * taking the replay position for the end of the WAL.
+ * The status fields of a standby that still replays its own WAL. They include a made-up WAL receiver, so that
+ * a decision that waits for the end of the stream does not take the replay position for the end of the WAL.
  */
 export const REPLAYING_OWN_WAL = {
   isReplayingOwnWal: true,

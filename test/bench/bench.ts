@@ -71,7 +71,7 @@ const HELP = `make bench ARGS="[what …] [options]"
   consensus              guacamole's Raft, compared with etcd and with a bare fsync
 ${DURATIONS.map(([part, quick, full]) => `    ${part.padEnd(20)} ${quick}; --full: ${full}`).join("\n")}
   idle                   CPU, memory and disk writes of an idle host, compared with Patroni with etcd (as root): 3.5 min
-  hosts                  what up to 300 application hosts with HAProxy cost, and how soon they hear of a failover, compared with 0.7.0 (as root): 10 min
+  hosts                  what up to 300 application hosts with HAProxy cost, and how soon they hear of a failover, compared with 0.8.0 (as root): 10 min
   load                   pgbench (as root)
     throughput           compared with the same servers without a manager: 4 min; --full: 10 min
     pooler               through the connection pooler, compared with a plain PgBouncer: 6 min; --full: 16 min
@@ -92,7 +92,7 @@ Without a name: everything else, quickly (about 65 min; --full: about 105 min).
   --binary BINARY        measure another build of guacamole
   --scale N              of pgbench's tables (10; recovery: 20)
   --set-ups A,B          of cache: ${CACHE_SET_UPS.join(", ")}
-  --beside BINARY        idle: another build of guacamole in the same run; hosts: in the place of 0.7.0
+  --beside BINARY        idle: another build of guacamole in the same run; hosts: in the place of 0.8.0
   --kills N              of each group's leader
   --hour                 'steady' lasts an hour
   --json FILE            save all results as JSON

@@ -36,9 +36,9 @@ export function withPossibleData(shape: Shape): Shape {
   return works[shape["locale-provider"]] ? shape : { ...shape, "locale-provider": "libc" };
 }
 
-function segmentMbMax({ origin, archive, "wal-disk": walDisk }: Shape): number {
-  // Releases up to 0.6.0 cannot test rules on data with large segments, and the small disk holds too few of them.
-  if (origin.startsWith("from-") || walDisk === "small") return SMALL_SEGMENT_MB_MAX;
+function segmentMbMax({ archive, "wal-disk": walDisk }: Shape): number {
+  // The small disk holds too few large segments.
+  if (walDisk === "small") return SMALL_SEGMENT_MB_MAX;
   // With an archive, each server writes a whole segment every ten seconds, and the disks are in memory.
   return archive === "no" ? 256 : 64;
 }

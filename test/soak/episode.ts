@@ -104,7 +104,7 @@ class Episode {
     world.setBack = null;
     world.answers = [];
     this.#generation = generation;
-    const [members, borneMs] = [world.members.size, world.borneMs];
+    const members = world.members.size;
     const watch = await HarmWatch.begin(world);
     let harm: Evidence;
     try {
@@ -114,7 +114,6 @@ class Episode {
         ...(await watch.seen()),
         causes,
         members,
-        borneMs,
         hasLease: world.hasLease,
       };
     } finally {

@@ -5,7 +5,7 @@ import { addMember, prepareHost, TABLESPACES } from "./joining.ts";
 import { PROBING_ROLES, RULES } from "./judges/access.ts";
 import { insist } from "./operator.ts";
 import { SecondSite } from "./second-site.ts";
-import { formerRelease, hasArchive, hasPoolers, type Shape } from "./shape.ts";
+import { hasArchive, hasPoolers, type Shape } from "./shape.ts";
 import { archiveCommands, hasArchiveSetting, PGBACKREST } from "./storage.ts";
 import { Finding } from "./subject.ts";
 import { beginSchedule } from "./subjects/schedule.ts";
@@ -73,12 +73,11 @@ async function foundFirstSite(world: World): Promise<void> {
   world.members.add(first);
   await insist(world, ["form", "--name", "soak"], { on: first });
   // The other members join afterwards, so they get rules that they have never tested, like every new host.
-  const hasRules = shape.origin === "adopted" || (await setRules(world));
+  if (shape.origin !== "adopted") await setRules(world);
   while (world.members.size < (shape.members === "four" ? 4 : 3)) await addMember(world);
   if (shape.origin === "adopted") await insist(world, ["adopt", first.name, "--yes"]);
   else {
     await insist(world, ["init", ...initOptions(shape)]);
-    if (!hasRules) await setRules(world);
     await createStanza(world);
     if (settings.length > 0) {
       await insist(world, ["config", "set", ...settings.map((each) => each.join("="))]);
@@ -96,17 +95,11 @@ async function foundFirstSite(world: World): Promise<void> {
     );
   await insist(world, ["topology", "set", ...DURABILITIES[shape.durability]]);
   if (hasPoolers(shape)) await chooseMode(world);
-  // Release 0.3.0 refuses it for a cluster with tablespaces.
-  if (hasArchive(shape)) await insist(world, ["backup", "create"], { isNeedless: /has tablespaces/ });
+  if (hasArchive(shape)) await insist(world, ["backup", "create"]);
 }
 
-/** @returns false before `init` with a release up to 0.4.0, which takes no rules then. */
-async function setRules(world: World): Promise<boolean> {
-  const { outcome } = await insist(world, ["hba", "set", "--file", "-", "--no-wait"], {
-    input: `${RULES.join("\n")}\n`,
-    isNeedless: /not initialized yet/,
-  });
-  return outcome === "done";
+async function setRules(world: World): Promise<void> {
+  await insist(world, ["hba", "set", "--file", "-", "--no-wait"], { input: `${RULES.join("\n")}\n` });
 }
 
 /** All at once, while nobody writes yet. */
@@ -119,11 +112,10 @@ async function addWalDisks(world: World): Promise<void> {
   for (const host of world.servers) host.startGuacamole();
 }
 
-/** The clients of poolers are to notice no planned change. Earlier releases cannot store that choice, and a second site has its own. */
+/** The clients of poolers are to notice no planned change. A second site makes its own choice. */
 async function chooseMode(world: World): Promise<void> {
-  const isOld = formerRelease(world.shape) !== null;
-  if (!isOld) await insist(world, ["pooler", "set", "--mode", "transaction", "--no-wait"]);
-  if (isOld || world.shape["second-site"] === "yes") world.expectedWarnings.add("pooler-mode-unchosen");
+  await insist(world, ["pooler", "set", "--mode", "transaction", "--no-wait"]);
+  if (world.shape["second-site"] === "yes") world.expectedWarnings.add("pooler-mode-unchosen");
 }
 
 function settingsOf(shape: Shape): readonly (readonly [string, string])[] {

@@ -5,7 +5,7 @@ import { parseArgs } from "node:util";
 import { whyNoPgBouncer } from "../support/pooler/pgbouncer.ts";
 import { postgresMajors } from "../support/postgres/postgres-majors.ts";
 import { releasedBinary } from "../support/releases/released-binary.ts";
-import { RELEASE_0_3_0, whyNoHistory } from "../support/releases/releases.ts";
+import { whyNoHistory } from "../support/releases/releases.ts";
 import { ROOT } from "../support/source-tree.ts";
 import { play } from "./episode.ts";
 import { actionNamed, drawScript, type Possible, readScript, writeScript } from "./script.ts";
@@ -36,14 +36,13 @@ function numberOf(option: string, text: string | undefined, otherwise: number): 
 
 function whatIsPossible(release: string | undefined): Possible {
   const canUpgrade = release === undefined && FORMER_RELEASES.every((each) => whyNoHistory(each) === null);
-  const lacksTools = release === RELEASE_0_3_0.version;
   const majors = SHAPES.major.filter((each) => postgresMajors().some(({ major }) => String(major) === each));
-  const hasPgBackRest = !lacksTools && majors.includes("15") && Bun.which("pgbackrest") !== null;
+  const hasPgBackRest = majors.includes("15") && Bun.which("pgbackrest") !== null;
   return {
     major: majors,
     archive: SHAPES.archive.filter((each) => each !== "pgbackrest" || hasPgBackRest),
     origin: SHAPES.origin.filter((origin) => formerRelease({ origin }) === null || canUpgrade),
-    pooler: SHAPES.pooler.filter((each) => each === "no" || (!lacksTools && whyNoPgBouncer() === null)),
+    pooler: SHAPES.pooler.filter((each) => each === "no" || whyNoPgBouncer() === null),
   };
 }
 

@@ -197,7 +197,7 @@ export function readScript(text: string, actions: readonly Action[]): Script {
   }
   if (!Bun.deepEquals(shape, madePossible(shape)))
     throw new Error(
-      "archive=pgbackrest needs major=15, and schedule=yes an archive; origin=from-0.3.0 can have neither pgBackRest nor pooler, schedule, notifications, own-certificates or second-site; wal-disk=small needs origin=init; locale-provider, checksums and group-access need origin=adopted; builtin needs major=17 or later, and icu neither major=16 nor SQL_ASCII",
+      "archive=pgbackrest needs major=15, and schedule=yes an archive; wal-disk=small needs origin=init; locale-provider, checksums and group-access need origin=adopted; builtin needs major=17 or later, and icu neither major=16 nor SQL_ASCII",
     );
   return { shape, rounds };
 }

@@ -1,13 +1,5 @@
 /** The kinds of clusters that are drawn. */
-import {
-  RELEASE_0_3_0,
-  RELEASE_0_4_0,
-  RELEASE_0_5_0,
-  RELEASE_0_6_0,
-  RELEASE_0_7_0,
-  RELEASE_0_8_0,
-  type Release,
-} from "../support/releases/releases.ts";
+import { RELEASE_0_8_0, type Release } from "../support/releases/releases.ts";
 import type { SeededRandom } from "../support/seeded-random.ts";
 import { DATA_SHAPES, withPossibleData } from "./data-shape.ts";
 import type { Chosen } from "./subject.ts";
@@ -19,20 +11,7 @@ export const LAYOUTS = {
   durability: ["quorum", "quorum", "degrade", "async"],
   members: ["three", "three", "four", "two-and-witness"],
   /** `from-…`: formed by that release; the first round replaces it. */
-  origin: [
-    "init",
-    "init",
-    "adopted",
-    "init",
-    "init",
-    "adopted",
-    "from-0.3.0",
-    "from-0.4.0",
-    "from-0.5.0",
-    "from-0.6.0",
-    "from-0.7.0",
-    "from-0.8.0",
-  ],
+  origin: ["init", "init", "adopted", "from-0.8.0"],
   /** `yes`: into a directory, with backups of `pg_basebackup`. */
   archive: ["yes", "yes", "yes", "pgbackrest", "pgbackrest", "no"],
   logical: ["yes", "yes", "no"],
@@ -72,40 +51,27 @@ const ALL_FEATURES = {
 const ALL_FEATURES_PERCENT = 45;
 
 /** The releases that the soak can play. */
-export const FORMER_RELEASES: readonly Release[] = [
-  RELEASE_0_3_0,
-  RELEASE_0_4_0,
-  RELEASE_0_5_0,
-  RELEASE_0_6_0,
-  RELEASE_0_7_0,
-  RELEASE_0_8_0,
-];
+export const FORMER_RELEASES: readonly Release[] = [RELEASE_0_8_0];
 
 /** The release that forms such a cluster. Null: this build does. */
 export function formerRelease({ origin }: Pick<Shape, "origin">): Release | null {
   return FORMER_RELEASES.find(({ version }) => origin === `from-${version}`) ?? null;
 }
 
-/** Debian's pgBackRest knows no later major, and release 0.3.0 knows neither pgBackRest nor any of the features. */
+/** Debian's pgBackRest knows no later major. */
 export function madePossible(wanted: Shape): Shape {
   const drawn: Shape = wanted.origin === "init" ? wanted : { ...wanted, "wal-disk": "no" };
-  const known: Shape = drawn.origin === "from-0.3.0" ? { ...drawn, ...WITHOUT_EXTRAS, pooler: "no" } : drawn;
-  const shape: Shape = hasArchive(known) ? known : { ...known, schedule: "no" };
-  if (shape.archive !== "pgbackrest") return withPossibleData(shape);
-  return withPossibleData({
-    ...shape,
-    major: "15",
-    origin: shape.origin === "from-0.3.0" ? "init" : shape.origin,
-  });
+  const shape: Shape = hasArchive(drawn) ? drawn : { ...drawn, schedule: "no" };
+  return withPossibleData(shape.archive === "pgbackrest" ? { ...shape, major: "15" } : shape);
 }
 
 /**
  * About one cluster in three gets all features. The others get none but their poolers.
  *
- * @param canPool false for a machine without PgBouncer, and for release 0.3.0, which lacks the other features too.
+ * @param canPool false for a machine without PgBouncer.
  */
 export function drawFeatures(random: SeededRandom, drawn: Shape, canPool: boolean): Shape {
-  const canHaveAll = canPool && hasArchive(drawn) && drawn.origin !== "from-0.3.0";
+  const canHaveAll = canPool && hasArchive(drawn);
   if (!canHaveAll || !random.chance(ALL_FEATURES_PERCENT)) return { ...drawn, ...WITHOUT_EXTRAS };
   return { ...drawn, ...ALL_FEATURES };
 }

@@ -1,8 +1,7 @@
 /** The storage for backups and WAL, with either tool: how hosts are told of it, and what its files say. */
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { RELEASE_0_3_0 } from "../support/releases/releases.ts";
-import { DATA_DIRECTORY, type Host, runHere, SHARED } from "./host.ts";
+import { DATA_DIRECTORY, type Host, SHARED } from "./host.ts";
 import type { Shape } from "./shape.ts";
 import type { World } from "./world.ts";
 
@@ -31,9 +30,7 @@ export function configureTool(world: World, host: Host): string {
     return '[backup]\ntool = "pgbackrest"\nstanza = "soak"';
   }
   const directory = `backup-dir = "${SHARED}/base"`;
-  // That release knows no `[backup]`.
-  const isRelease = runHere(world.binary, "version").startsWith(`guacamole ${RELEASE_0_3_0.version}`);
-  return isRelease || world.shape.archive === "no" || hasArchiveSetting(world.shape)
+  return world.shape.archive === "no" || hasArchiveSetting(world.shape)
     ? directory
     : `${directory}\n[backup]\nwal-dir = "${SHARED}/wal"`;
 }

@@ -2,7 +2,6 @@
 import { chmodSync, copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
-import type { ConsensusDocument } from "../../src/api/members/consensus-documents.ts";
 import type { ClusterDocument } from "../../src/api/status/cluster-documents.ts";
 import { defined } from "../../src/base/assert.ts";
 import { ApiClient } from "../../src/cli/client/client.ts";
@@ -15,7 +14,6 @@ import { WebhookReceiver } from "../support/monitoring/webhook-receiver.ts";
 import { pgBouncerProgram } from "../support/pooler/pgbouncer.ts";
 import { allMajors, postgresMajors } from "../support/postgres/postgres-majors.ts";
 import { releasedBinary } from "../support/releases/released-binary.ts";
-import { RELEASE_0_4_0 } from "../support/releases/releases.ts";
 import { isEnclosed } from "../support/runner/enclosure.ts";
 import { testedBinary } from "../support/tested-binary.ts";
 import { DISKS, Host, runHere } from "./host.ts";
@@ -28,8 +26,6 @@ import { Writers } from "./writers.ts";
 export const PATIENCE_MS = 180_000;
 /** Of the storage for backups and WAL. It takes only the memory that is used. */
 export const STORAGE_BYTES = 8 * 2 ** 30;
-/** With the default patience. */
-export const BORNE_MS = 5_000;
 const LOOK_MS = 700;
 const TELL_MS = 20_000;
 const NAMES = ["m1", "m2", "m3", "m4", "m5", "outside", "s1", "s2", "control"];
@@ -77,8 +73,6 @@ export class World {
   readonly givenUp = new Set<number>();
   /** `--stale-reads refuse` was asked for, which gives the primary a lease, and is not known to be taken back. */
   mayRefuseStaleReads = false;
-  /** The manual promises that a pause of so long does no harm. A cluster of an earlier release keeps that release's times. */
-  borneMs: number;
   /** The program that members have, and new hosts get. */
   binary: string;
   /** Of every command in the present round. */
@@ -113,7 +107,6 @@ export class World {
     this.receiver = shape.notifications === "yes" ? new WebhookReceiver(this.network.ownAddress) : null;
     this.hosts = this.network.hosts.map((link, at) => new Host(NAMES[at] ?? "", link, this));
     const former = formerRelease(shape);
-    this.borneMs = former === null ? BORNE_MS : 0;
     this.binary = this.stock(former === null ? testedBinary() : releasedBinary(former));
     this.writers = new Writers(shape);
   }
@@ -201,16 +194,6 @@ export class World {
       );
       const found = all.find(({ raft, freshness }) => raft.leader === freshness.answeredBy) ?? all[0];
       return found === undefined ? "none does" : { found };
-    });
-  }
-
-  /** Whether the log takes all that the actions need: no upgrade from a release before 0.4.0 is unfinished. */
-  isUpToDate(): Promise<boolean> {
-    return this.until("a member answers", async () => {
-      const said = await this.said<ConsensusDocument>(await this.primary(), "/v1/consensus");
-      return said === null
-        ? "the primary's does not"
-        : { found: said.featureLevel >= RELEASE_0_4_0.featureLevel };
     });
   }
 

@@ -1,6 +1,6 @@
 /** Builders for decisions' tests: a whole small cluster in a line or two. No assertions here. */
 
-import type { ClusterId, Epoch, Generation, MemberId, TimelineId } from "../../src/base/ids.ts";
+import type { ClusterId, Epoch, Generation, LogIndex, MemberId, TimelineId } from "../../src/base/ids.ts";
 import type { Lsn } from "../../src/base/lsn.ts";
 import { FEATURE_LEVEL } from "../../src/cluster/feature-level.ts";
 import type { Member } from "../../src/cluster/member.ts";
@@ -138,7 +138,8 @@ export function primary(
     ancestors: [{ timeline: timeline(1), endLsn: lsn(50) }],
     checkpointTimeline: timeline(2),
     synchronous: { names: renderSynchronousStandbyNames(k, names), sinceLsn: lsn(90) },
-    standbys: names.map((name) => ({
+    standbys: names.map((name, pid) => ({
+      pid,
       name,
       state: "streaming",
       flushedLsn: lsn(100),
@@ -175,7 +176,9 @@ export function status(name: string, seen: Seen): MemberStatus {
   return {
     memberId: id(name),
     bootId: `boot-${name}`,
+    life: 1,
     sequence: 1,
+    logIndex: 0 as LogIndex,
     postgres: seen.postgres,
     promises: promises(seen.promises),
     isRebuilt: seen.isRebuilt ?? false,
@@ -184,7 +187,9 @@ export function status(name: string, seen: Seen): MemberStatus {
     detail: null,
     leading: null,
     version: "test",
+    release: "test",
     featureLevel: FEATURE_LEVEL,
+    upgradedAtMs: 0,
     ...seen.more,
   };
 }

@@ -49,8 +49,7 @@ export class ClientDisconnector {
     try {
       await ask(this.#local.supervisor, { kind: "disconnect-clients", pids });
     } catch (error) {
-      // The supervisor hangs, or is of a release before 0.6.0 and cannot close connections. The clients must
-      // not wait for it, so their sessions are terminated instead.
+      // The supervisor hangs. The clients must not wait for it, so their sessions are terminated instead.
       this.#log.info("member.hang-up-failed", { ...fields, error: messageOf(error) });
       await this.#local.probe.terminateClients("ended", DEADLINE_MS);
     }

@@ -84,7 +84,6 @@ export class ConnectionShortageWatch extends LoopBase<ConnectionShortageWatchOpt
    */
   async #terminateStalledLogins(member: string): Promise<void> {
     const answer = await this.options.supervisor.request({ kind: "end-stalled-logins" });
-    // A supervisor of an older release refuses the request.
     if (answer.ok && answer.endedLogins > 0)
       this.options.log.warn("member.room-made", {
         of: "stalled-logins",

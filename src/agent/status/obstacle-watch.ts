@@ -102,7 +102,6 @@ export class ObstacleWatch extends LoopBase<ObstacleWatchOptions> {
     try {
       const request = { kind: "try-upstream", source: upstreamOf(consensus.state, unreached.id) } as const;
       const answer = await local.supervisor.request(request);
-      // A supervisor of an older release refuses the request.
       const { upstreamProblem: why, receiverProblem } = answer.ok ? answer : {};
       // `SourceWatch` reports a source that cannot be reached.
       const isRefused = why !== undefined && unreached.id !== SOURCE_ID;

@@ -23,13 +23,11 @@ export const FailoverSchema = t.Object(
     byName: t.Optional(t.String({ description: "The name of that token, while it exists" })),
     reason: t.String(),
     reasonText: t.String(),
-    basis: t.Optional(
-      orNull(
-        t.Union([t.Literal("proof"), t.Literal("silence")], {
-          description:
-            "`proof`: the primary's host reported the failure, so there was no wait. `silence`: the heartbeat timeout expired; `detectionMs` says after how long. Null: the change was requested",
-        }),
-      ),
+    basis: orNull(
+      t.Union([t.Literal("proof"), t.Literal("silence")], {
+        description:
+          "`proof`: the primary's host reported the failure, so there was no wait. `silence`: the heartbeat timeout expired; `detectionMs` says after how long. Null: the change was requested",
+      }),
     ),
     evidence: t.Array(t.String(), { description: "What the leader observed, one sentence each" }),
     detectionMs: orNull(
@@ -38,13 +36,11 @@ export const FailoverSchema = t.Object(
           "From the first sign of the failure, or the stop of the old primary, to the decision. Null: that beginning is unknown",
       }),
     ),
-    pauseMs: t.Optional(
-      orNull(
-        t.Number({
-          description:
-            "The downtime: how long no commit could be acknowledged. Null: it is not over, or its start is unknown",
-        }),
-      ),
+    pauseMs: orNull(
+      t.Number({
+        description:
+          "The downtime: how long no commit could be acknowledged. Null: it is not over, or its start is unknown",
+      }),
     ),
     phases: t.Array(
       t.Object({

@@ -4,8 +4,7 @@ import type { FailoverDocument } from "./failover-documents.ts";
 
 /**
  * Renders how long writes were unavailable. If the start of the downtime is unknown (`pauseMs` is null), the
- * result is only a lower bound. Members of older releases send no `pauseMs`, so the time is then taken from
- * the phases.
+ * result is only a lower bound, which is taken from the phases.
  */
 export function renderDowntime(failover: FailoverDocument): string {
   const { pauseMs } = failover;
@@ -97,10 +96,10 @@ export function renderMs(durationMs: number | null): string {
 
 /**
  * Says in one sentence whether an automatic failover was based on a confirmed failure or on a timeout.
- * @returns null if an operator requested the change, or if an older release has not reported the basis.
+ * @returns null if an operator requested the change.
  */
 export function renderFailureEvidence({ basis, detectionMs }: FailoverDocument): string | null {
-  if (basis == null) return null;
+  if (basis === null) return null;
   const delayClause =
     detectionMs === null ? "" : `, ${renderMs(detectionMs)} after the first sign of trouble`;
   return basis === "proof"

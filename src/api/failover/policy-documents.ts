@@ -241,11 +241,9 @@ export const TopologySchema = t.Object(
       description: "Replication slots keep WAL for members, also for one that is lost",
     }),
     warmStandbys: t.Optional(warmStandbys),
-    keepsWal: t.Optional(
-      t.Boolean({
-        description: "Members raise `wal_keep_size` while another one needs more. Absent: an older release",
-      }),
-    ),
+    keepsWal: t.Boolean({
+      description: "Members raise `wal_keep_size` while another one needs more",
+    }),
     notice: orNull(t.String({ description: "The disadvantages of these settings. Null: none" })),
     primary: orNull(t.String()),
     cohort: orNull(SyncStandbysSchema),

@@ -110,7 +110,7 @@ function requireEnoughStandbys({ members }: ClusterState, durability: Durability
 }
 
 /** Returns the timing settings with the lease that is in effect, even if no lease is configured. */
-export function effectiveTiming(state: Pick<ClusterState, "spec" | "featureLevel">) {
+export function effectiveTiming(state: Pick<ClusterState, "spec">) {
   const { heartbeatMs, electionMsMin, electionMsMax, suspectMs, isPatient } = state.spec.timing;
   const isPatientField = isPatient === true ? { isPatient } : {};
   return {

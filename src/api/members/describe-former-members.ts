@@ -27,7 +27,7 @@ const TEXTS_BY_REASON: Readonly<Record<RunningFormerMember["why"], readonly [why
   ],
   agrees: ["It stops unless another member of its cluster objects", CHOOSE_CLUSTER_HINT],
   "no-answer": [
-    "It does not answer the request to stop, which releases before 0.5.0 do not support",
+    "It does not answer the request to stop",
     `If this cluster is the one to keep, ${MANUAL_REMEDY}.`,
   ],
   "other-recovery": [

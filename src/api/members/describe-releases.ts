@@ -66,8 +66,7 @@ function describeMemberReleases(snapshot: ClusterSnapshot): Warning[] {
   for (const { id, name } of snapshot.state.members) {
     const status = statusOf(snapshot, id);
     if (status === null) continue;
-    // Older releases report only their version.
-    const release = status.release ?? status.version;
+    const release = status.release;
     namesByRelease.set(release, [...(namesByRelease.get(release) ?? []), name]);
   }
   if (namesByRelease.size < 2) return [];
@@ -87,7 +86,7 @@ function describeSupervisorReleases(snapshot: ClusterSnapshot): Warning[] {
     const status = statusOf(snapshot, id);
     const { release, whyKept } = status?.supervisor ?? {};
     if (whyKept === undefined || release === status?.release) return [];
-    const text = `${name}: its supervisor runs release ${release}, the member ${status?.release ?? status?.version}: ${whyKept}.`;
+    const text = `${name}: its supervisor runs release ${release}, the member ${status?.release}: ${whyKept}.`;
     const hint = `Until then the supervisor of ${name} lacks the fixes of the newer release.`;
     return [{ code: "releases-differ", member: name, text, hint }];
   });

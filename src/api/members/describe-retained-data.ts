@@ -36,7 +36,7 @@ function replacedDataOf(
 ): ManualRestore | null {
   // A status that is older than the latest record of the member's data may show less WAL than that record, so
   // only a later status is compared.
-  const isStatusLater = (status.logIndex ?? 0) > (member.logIndex ?? 0);
+  const isStatusLater = status.logIndex > (member.logIndex ?? 0);
   const doubt = isStatusLater ? whyDataUnknown(snapshot, status) : null;
   return doubt?.kind === "other"
     ? { foundBy: doubt.why, phase: "in-place", reached: null, problem: null }

@@ -34,7 +34,7 @@ export const formerClusterRoutes = [
         throw conflict(
           "not-recovered",
           "This cluster has no record of a cluster that it was recovered from. Nothing was changed.",
-          "Send this to the recovered cluster. After a recovery with a release before 0.5.0, stop the former members on their hosts.",
+          "Send this to the recovered cluster. If it is this one, stop the former members on their hosts.",
         );
       return { kind: "confirm-recovery" };
     },

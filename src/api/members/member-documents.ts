@@ -222,8 +222,7 @@ export const MemberSchema = t.Object(
     version: orNull(t.String({ description: "guacamole's version" })),
     release: orNull(
       t.String({
-        description:
-          "Version and commit of the member's binary. Null: unknown, or a release without this field",
+        description: "Version and commit of the member's binary. Null: unknown",
       }),
     ),
     supervisor: orNull(

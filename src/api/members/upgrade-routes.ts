@@ -54,7 +54,7 @@ function describeUpgrade(snapshot: ClusterSnapshot): UpgradeDocument {
   return {
     members: snapshot.state.members.map(({ id, name }) => {
       const status = statusIfReachable(snapshot, id);
-      return { name, release: status === null ? null : (status.release ?? status.version) };
+      return { name, release: status?.release ?? null };
     }),
     featureLevel: snapshot.state.featureLevel,
     finishesAt: upgrade === null ? null : toInstant(upgrade.finishesAtMs),

@@ -86,12 +86,10 @@ export const ClusterSchema = t.Object(
       t.Literal(true, { description: "default_transaction_read_only is on for the whole primary" }),
     ),
     writableReason: t.String({ description: "Why the cluster is writable or not" }),
-    unwritableSince: t.Optional(
-      orNull(
-        t.Object(
-          { at: instant, isExact: t.Boolean({ description: "False if the outage may have begun earlier" }) },
-          { description: "When writes stopped, as this member saw it. Null: writable, or not initialized" },
-        ),
+    unwritableSince: orNull(
+      t.Object(
+        { at: instant, isExact: t.Boolean({ description: "False if the outage may have begun earlier" }) },
+        { description: "When writes stopped, as this member saw it. Null: writable, or not initialized" },
       ),
     ),
     isCutOff: t.Boolean({
@@ -138,12 +136,10 @@ export const ClusterSchema = t.Object(
       t.Literal(true, { description: "This is a disaster recovery drill, without archive or backups" }),
     ),
     warnings: t.Array(WarningSchema, { description: "Everything that needs attention, the worst first" }),
-    recentFailover: t.Optional(
-      orNull(
-        t.Object(
-          { number: t.Number({ description: "As in GET /v1/history" }), at: instant, text: t.String() },
-          { description: "The last failover, if it began within 24 hours" },
-        ),
+    recentFailover: orNull(
+      t.Object(
+        { number: t.Number({ description: "As in GET /v1/history" }), at: instant, text: t.String() },
+        { description: "The last failover, if it began within 24 hours" },
       ),
     ),
     advice: t.Array(t.Object({ text: t.String(), hint: t.String() }), {

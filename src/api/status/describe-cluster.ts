@@ -146,7 +146,7 @@ function describeDecision(snapshot: ClusterSnapshot): ClusterDocument["decision"
   const { leaderId } = snapshot.raft;
   const leading = leaderActivityOf(snapshot);
   if (leaderId === null || leading === null) return null;
-  const { heldMs = Number.POSITIVE_INFINITY, returnWaits: _inWarning, ...reported } = leading;
+  const { heldMs, returnWaits: _inWarning, ...reported } = leading;
   const remedy = heldMs < ADVICE_AFTER_MS ? null : remedyForHold(snapshot, leading.reason);
   return { by: memberName(snapshot.state, leaderId), ...reported, wayOut: remedy };
 }

@@ -73,8 +73,7 @@ export function lacksSpaceToStart({ lowDisks = [] }: MemberStatus): boolean {
 
 /**
  * Checks whether this is the disk of the member's own files, and it is full. A few free megabytes count as
- * full, because a member of an earlier release deletes its reserve on a full disk, which shows as free space
- * for a while.
+ * full, because the next writes use them up.
  */
 function isMemberDiskExhausted(disk: LowDisk): boolean {
   return disk.places.includes("member") && (isFull(disk) || disk.freeBytes < 8 * 2 ** 20);

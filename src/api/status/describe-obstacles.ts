@@ -93,7 +93,7 @@ function describeUnreachableUpstream(snapshot: ClusterSnapshot): Warning[] {
   const { following } = snapshot.state;
   const passwordHint =
     following?.source == null
-      ? "The members' password is set by the primary site: both sites need release 0.5.0 or later, and 'guacamole upgrade finish'."
+      ? "The members' password is set by the primary site: check the link with 'guacamole site show'."
       : `Members use the password of the source's login. Set the current one with 'guacamole site set', and let the source store it for ${REPLICATION_ROLE} with password_encryption = 'scram-sha-256'.`;
   return reportedObstacles(snapshot).flatMap(({ member, upstream, names = [] }) => {
     if (upstream === undefined || lacksAddress(names, upstream.address)) return [];

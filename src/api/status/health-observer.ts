@@ -91,7 +91,7 @@ export class HealthObserver {
   currentView(snapshot: ClusterSnapshot | null): HealthView | null {
     const view = this.view();
     if (view === null || snapshot === null) return null;
-    const isOutdated = (this.#ports.statusAgeMs?.() ?? 0) > Math.max(STATUS_VALID_MS_MIN, view.hostMs ?? 0);
+    const isOutdated = (this.#ports.statusAgeMs?.() ?? 0) > Math.max(STATUS_VALID_MS_MIN, view.hostMs);
     return { ...view, isOutdated, isPoolerCutOff: isPoolerCutOff(snapshot) };
   }
 }

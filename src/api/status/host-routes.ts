@@ -29,7 +29,7 @@ export function hostRoutes() {
       group: "postgres",
       summary: "Show each member's connections and database size",
       description:
-        "Each running server is asked now; requests within three seconds get the same answer. A member is left out if it does not answer in that time, or runs a release before 0.6.0.",
+        "Each running server is asked now; requests within three seconds get the same answer. A member is left out if it does not answer in that time.",
       answers: { 200: t.Array(UsageSchema) },
       show: ({ ports, snapshot }) => cachedUsage(snapshot.nowMs, () => describeUsage(ports, snapshot)),
     }),
@@ -64,9 +64,7 @@ async function describeHost(
 ): Promise<HostDocument> {
   const answer = await ports.ask(id, SURVEY_HOST, null);
   if (!answer.ok) {
-    const problem = answer.error.includes(`no member answers '${SURVEY_HOST.method}'`)
-      ? "it runs a release before 0.4.0, which does not report this"
-      : `it does not answer ${ports.name} (${answer.error.replaceAll(id, member)})`;
+    const problem = `it does not answer ${ports.name} (${answer.error.replaceAll(id, member)})`;
     return { member, problem, disks: [], links: [] };
   }
   const { disks, heardIds } = answer.value;

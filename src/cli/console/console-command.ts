@@ -1,7 +1,6 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import type { LinkDocument } from "../../api/console/session-documents.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
-import { CliError, EXIT, isProblem } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 
 /** Defines `guacamole console`. */
@@ -30,7 +29,7 @@ export function consoleCommand(ports: CliPorts) {
     .action(async (options) => {
       const client = await openClient(ports, options);
       if (options.signOutAll === true) {
-        const ended = await client.delete("/v1/console/sessions").catch(explainOlderRelease);
+        const ended = await client.delete("/v1/console/sessions");
         printResult(
           ports,
           options.output,
@@ -39,9 +38,10 @@ export function consoleCommand(ports: CliPorts) {
         );
         return;
       }
-      const createdLink = await client
-        .post("/v1/console/links", { body: { isReadOnly: options.readOnly }, takesKey: false })
-        .catch(explainOlderRelease);
+      const createdLink = await client.post("/v1/console/links", {
+        body: { isReadOnly: options.readOnly },
+        takesKey: false,
+      });
       const link = options.address === undefined ? createdLink : withAddress(options.address, createdLink);
       printResult(ports, options.output, link, ({ url }) => `${url}\n`);
       if (options.output === "table") ports.terminal.err(renderNote(link));
@@ -66,14 +66,4 @@ function renderNote({ member, scope }: LinkDocument): string {
     "A browser warns about the certificate unless it knows the cluster's CA: 'guacamole certificates ca' prints it.",
     "",
   ].join("\n");
-}
-
-/** Rethrows an error, with an explanation if the member's release has no console. @throws {CliError} */
-function explainOlderRelease(error: unknown): never {
-  if (!isProblem(error, "path-unknown")) throw error;
-  throw new CliError(
-    EXIT.refused,
-    "This member's release has no console. Nothing was changed.",
-    "Ask a member of release 0.4.0 or later. 'guacamole upgrade show' shows the release of each.",
-  );
 }

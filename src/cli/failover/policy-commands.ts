@@ -387,17 +387,14 @@ function renderTopology(topology: TopologyDocument): string {
       : []),
     `disks      stalled if a test fsync takes ${renderDuration(failover.diskStallMs)}`,
     `timing     heartbeat timeout ${renderDuration(timing.suspectMs)}, lease ${renderDuration(timing.leaseMs)}, Raft heartbeat interval ${renderDuration(timing.heartbeatMs)}, Raft election after ${renderDuration(timing.electionMsMin)} to ${renderDuration(timing.electionMsMax)}`,
-    // A member of an older release does not send `cloneRateMax`.
-    ...(topology.cloneRateMax == null
+    ...(topology.cloneRateMax === null
       ? []
       : [`clones     at most ${renderBytes(topology.cloneRateMax)} a second`]),
     ...(topology.memberSlots
       ? ["slots      keep WAL for members that are unreachable, up to max_slot_wal_keep_size"]
       : []),
     ...(topology.warmStandbys ? ["caches     standbys keep the primary's hot blocks in memory"] : []),
-    ...(topology.keepsWal === false
-      ? ["WAL        only wal_keep_size is kept for members (--member-slots no)"]
-      : []),
+    ...(topology.keepsWal ? [] : ["WAL        only wal_keep_size is kept for members (--member-slots no)"]),
     ...(notice === null ? [] : ["", notice]),
   ];
   const table = renderTable(
@@ -450,12 +447,12 @@ function orderAsTree(
 
 /**
  * Renders a member's present upstream, followed by the configured upstream if that differs. For a delayed
- * standby it renders the delay instead. Members of older releases do not send `configuredUpstream`.
+ * standby it renders the delay instead.
  */
 function renderUpstream({
   follows,
   upstream: upstreamAddress,
-  configuredUpstream = "primary",
+  configuredUpstream,
   delay = null,
 }: ShownMember): string {
   if (delay !== null)

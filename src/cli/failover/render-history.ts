@@ -82,7 +82,7 @@ export function renderFailover(failover: FailoverDocument): string {
     "",
     ...renderPositions(failover),
     "",
-    ...(failover.pauseMs === undefined || elapsedMsAtPhaseEnd(failover, "writable") === null
+    ...(elapsedMsAtPhaseEnd(failover, "writable") === null
       ? []
       : [`Writes were unavailable for ${renderDowntime(failover)}.`]),
     ...renderLosses(failover),

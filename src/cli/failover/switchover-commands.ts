@@ -56,11 +56,9 @@ export function switchoverCommand(ports: CliPorts) {
       }
       let { interrupt } = options;
       if (options.ifHere === true) {
-        const { reign, freshness, members } = await client.get("/v1/cluster");
-        // With `--if-here` the host stops in any case, so open transactions are interrupted. The field
-        // `interrupt` is sent only if a member reports a pooler, because a member of an older release knows
-        // neither poolers nor that field.
-        if (options.at === undefined && members.some(({ pooler }) => pooler !== undefined)) interrupt = true;
+        const { reign, freshness } = await client.get("/v1/cluster");
+        // With `--if-here` the host stops in any case, so open transactions are interrupted.
+        if (options.at === undefined) interrupt = true;
         if (reign?.primary !== freshness.answeredBy) {
           const result = { primary: reign?.primary ?? null };
           const text = `${freshness.answeredBy} is not the primary. Nothing was changed.\n`;

@@ -80,9 +80,7 @@ function listCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       const consistency = options.linearizable && "linearizable";
       const members = await client.get("/v1/members", { query: { consistency } });
-      // A member of a release before 0.6.0 lacks this route. The list is still useful, and shows the usage as
-      // "unknown".
-      const usages = await client.get("/v1/postgres/usage").catch(() => []);
+      const usages = await client.get("/v1/postgres/usage");
       const membersWithUsage = members.map((each) => ({
         ...each,
         usage: usages.find(({ member }) => member === each.name) ?? null,

@@ -89,8 +89,8 @@ export interface Inspection {
   /** The end of the member's WAL. Absent if it could not be read, or if the member has none. */
   readonly wal?: SurvivingWal;
   /**
-   * A clause that says why the end of the WAL is unknown. Absent if the end is known, if the member has no
-   * PostgreSQL, or if an older release made the inspection.
+   * A clause that says why the end of the WAL is unknown. Absent if the end is known, or if the member has no
+   * PostgreSQL.
    */
   readonly whyNoWal?: string;
   /** The newest Raft term that this member has seen. */

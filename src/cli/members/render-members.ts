@@ -46,10 +46,7 @@ export function renderMemberList(members: readonly MemberDocument[]): string {
   return notes.length === 0 ? table : `${table}\n${renderLines(notes)}`;
 }
 
-/**
- * Renders one row per PostgreSQL server. A member of an older release sends neither PostgreSQL's version nor
- * the replay lag as a time, so these are shown as unknown.
- */
+/** Renders one row per PostgreSQL server. */
 export function renderServers(
   members: readonly (MemberDocument & { usage: UsageDocument | null })[],
 ): string {
@@ -79,21 +76,11 @@ export function renderTags(tags: Omit<MemberDocument["tags"], "failoverPriority"
   ].filter((tag) => tag !== "");
 }
 
-/**
- * Renders a line if the member's supervisor runs another release than the member. Members of older releases
- * do not report their supervisor.
- */
-function renderSupervisorReleaseMismatch({
-  name,
-  release,
-  version,
-  supervisor,
-}: MemberDocument): readonly string[] {
+/** Renders a line if the member's supervisor runs another release than the member. */
+function renderSupervisorReleaseMismatch({ name, release, supervisor }: MemberDocument): readonly string[] {
   if (supervisor == null || supervisor.whyKept === null || supervisor.release === release) return [];
   const { release: supervisorRelease, whyKept } = supervisor;
-  return [
-    `${name}: its supervisor runs release ${supervisorRelease}, the member ${release ?? version}: ${whyKept}`,
-  ];
+  return [`${name}: its supervisor runs release ${supervisorRelease}, the member ${release}: ${whyKept}`];
 }
 
 /** Renders `voter` or `learner`, followed by the configured vote if that differs. */

@@ -187,10 +187,6 @@ async function watchOnce(
 export async function checkStatus(read: () => Promise<ClusterDocument>): Promise<CheckResult> {
   try {
     const cluster = await read();
-    // `recentFailover` is sent since release 0.6.0. An older member does not list every warning, so its
-    // answer cannot be judged.
-    if (cluster.recentFailover === undefined)
-      return { severity: "unknown", text: `${cluster.freshness.answeredBy} runs a release before 0.6.0.` };
     return worstProblemOf(cluster) ?? { severity: "ok", text: renderHeadline(cluster) };
   } catch (error) {
     if (error instanceof CliError) return { severity: "unknown", text: error.message };

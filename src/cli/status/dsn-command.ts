@@ -2,7 +2,6 @@ import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { keepsPreparedStatements } from "../../cluster/pooler/pooler-spec.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
-import { CliError } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
@@ -111,11 +110,7 @@ export function dsnCommand(ports: CliPorts) {
 }
 
 async function lookUpLogin(client: Client, user: string): Promise<ChosenLogin> {
-  const { roles } = await client.get("/v1/access/roles").catch((error: unknown) => {
-    // A member of a release without managed roles lacks this route.
-    if (error instanceof CliError && error.problem?.status === 404) return { roles: [] };
-    throw error;
-  });
+  const { roles } = await client.get("/v1/access/roles");
   return chooseLogin(user, roles);
 }
 

@@ -86,19 +86,8 @@ export function renderHeadline(cluster: ClusterDocument): string {
   return withoutControls(parts.join(" · "));
 }
 
-function renderWritable({
-  isWritable,
-  isWritableUnknown,
-  isCutOff,
-  freshness,
-  reign,
-  members,
-}: ClusterDocument): string {
-  // Members of releases before 0.8.0 do not send `isWritableUnknown`.
-  const isPrimarySilent = members.some(
-    ({ name, state }) => name === reign?.primary && state === "unreachable",
-  );
-  if (isWritableUnknown || (isWritable && isPrimarySilent)) return "writes UNKNOWN";
+function renderWritable({ isWritable, isWritableUnknown, isCutOff, freshness }: ClusterDocument): string {
+  if (isWritableUnknown) return "writes UNKNOWN";
   if (isWritable) return "writable";
   return isCutOff === true ? `NOT writable as far as ${freshness.answeredBy} can tell` : "NOT writable";
 }
@@ -182,8 +171,7 @@ function renderFootnotes(cluster: ClusterDocument, isVerbose: boolean): string {
   const { decision, archive, backup, rehearsal } = cluster;
   const isOutage = !cluster.isWritable && cluster.reign !== null && cluster.site?.role !== "standby";
   const warnings = isOutage ? warningsInOutage(cluster.warnings) : cluster.warnings;
-  // Members of release 0.2.0 do not send `advice`.
-  const advice = isOutage && !isVerbose ? [] : (cluster.advice ?? []);
+  const advice = isOutage && !isVerbose ? [] : cluster.advice;
   const notes = [
     cluster.pauses.length === 0 ? null : "'guacamole resume' turns automatic failover on again",
     cluster.site === undefined || cluster.warnings.some(({ text }) => text === cluster.site?.text)
@@ -215,8 +203,7 @@ function renderFootnotes(cluster: ClusterDocument, isVerbose: boolean): string {
     archive != null && (isVerbose || archive.restorable == null) ? renderRecoveryWindow(archive) : null,
     backup != null && (isVerbose || backup.succeeded === null) ? renderJob("backup", backup) : null,
     isVerbose && rehearsal != null ? renderJob("restore test", rehearsal) : null,
-    // Members of release 0.2.0 do not send `upgradeFinishesAt`.
-    cluster.upgradeFinishesAt == null
+    cluster.upgradeFinishesAt === null
       ? null
       : `every member is upgraded; a downgrade is possible until ${cluster.upgradeFinishesAt} ('guacamole upgrade')`,
     ...cluster.runningOperations.map((id) => `operation ${id} is running: 'guacamole operation show ${id}'`),
@@ -244,12 +231,9 @@ function renderDecision({ decision, members }: ClusterDocument, isOutage: boolea
   return `Raft leader ${decision.by}: ${decision.text}`;
 }
 
-/**
- * Renders since when the cluster has accepted no writes. Empty for members of earlier releases, which do not
- * report that.
- */
+/** Renders since when the cluster has accepted no writes. */
 function renderOutageStart({ unwritableSince: since }: ClusterDocument): string {
-  return since == null ? "" : ` ${since.isExact ? "since" : "at least since"} ${since.at}`;
+  return since === null ? "" : ` ${since.isExact ? "since" : "at least since"} ${since.at}`;
 }
 
 function renderPoolers(members: readonly MemberDocument[]): string | null {
@@ -277,13 +261,12 @@ function renderArchive(archive: ArchiveDocument): string {
 }
 
 /**
- * Renders the verified recovery window, and a note on what is unknown. Later moments may be restorable too. A
- * member of release 0.3.0 sends no note, and has verified nothing.
+ * Renders the verified recovery window, and a note on what is unknown. Later moments may be restorable too.
  */
 export function renderRecoveryWindow({
   restorable,
-  restorableNote = "This member's release does not verify the WAL archive.",
-}: Partial<Pick<ArchiveDocument, "restorable" | "restorableNote">>): string {
+  restorableNote,
+}: Pick<ArchiveDocument, "restorable" | "restorableNote">): string {
   if (restorable == null) return restorableNote;
   // The start is rounded up to a full second, so that the printed time is a valid recovery target.
   const from = toWholeSecondInstant(Date.parse(restorable.from) + 999);

@@ -14,6 +14,7 @@ export function filledUnloggedTablesOf({ unlogged }: AdoptionInput["server"]): U
   const filledRelations = unlogged.filter(({ isFilled }) => isFilled).map(({ name }) => name);
   return {
     count: filledRelations.length,
+    filled: filledRelations.length,
     first: filledRelations.slice(0, UNLOGGED_TABLES_LISTED_MAX),
     unreadDatabases: 0,
   };

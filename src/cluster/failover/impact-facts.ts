@@ -11,11 +11,8 @@ export interface UnloggedTables {
   readonly count: number;
   /** The first few names, as `database.schema.table`. Tables with contents come first. */
   readonly first: readonly string[];
-  /**
-   * How many of the tables have contents. A standby cannot know that, and counts all of them. Absent in the
-   * answer of an older release.
-   */
-  readonly filled?: number;
+  /** How many of the tables have contents. A standby cannot know that, and counts all of them. */
+  readonly filled: number;
   /** How many databases could not be read in time. */
   readonly unreadDatabases: number;
 }

@@ -19,7 +19,7 @@ export interface DataMarkerFile {
   readonly clusterId: ClusterId;
   /**
    * The data directory's random id, which `FencingState` has too. Absent if the supervisor has not seen the
-   * directory yet, or is of an older release.
+   * directory yet, and in a file that was stored without it.
    */
   readonly dataId?: string;
   /**
@@ -76,20 +76,20 @@ export interface RecordedData extends DataFacts {
   /** The newest complete WAL page. Null if there was none. */
   readonly page: WalPage | null;
   /**
-   * The complete records that followed `page`. Absent if there were none, or if an older release made this
-   * record.
+   * The complete records that followed `page`. Absent if there were none, and in a record that was stored
+   * without it.
    */
   readonly tail?: WalTail;
   /** Set if a restore has written into this data's tablespaces while the data directory was away. */
   readonly isOverwritten?: true;
   /**
    * Set if the data had the sentinel file, which `pg_resetwal` removes. Absent if no other member has data to
-   * protect, or if an older release made this record.
+   * protect, and in a record that was stored without it.
    */
   readonly hasSentinel?: true;
   /**
    * The `server` that last ran on the data, if it has shut down cleanly. Absent while it runs, after a crash,
-   * and if an older release made this record.
+   * and in a record that was stored without it.
    */
   readonly stoppedServer?: string;
 }

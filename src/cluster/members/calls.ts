@@ -9,7 +9,7 @@ export const RELOAD = hostCall({
   answer: parseUnchecked<object>,
 });
 
-/** The call that reads the `initdb` options of a member's data. Releases before 0.5.0 do not answer it. */
+/** The call that reads the `initdb` options of a member's data. */
 export const READ_INITDB_OPTIONS = hostCall({
   method: "read-origin",
   deadlineMs: 4_000,

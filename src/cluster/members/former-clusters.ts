@@ -75,7 +75,7 @@ export interface RunningFormerMember {
   readonly name: string;
   /**
    * Why the member is still running. Besides an objection, that can be:
-   * - `no-answer`: its release does not understand notices.
+   * - `no-answer`: it has not answered the notice.
    * - `not-told`: it gets no notice, because the claim is `none`.
    * - `agrees`: it would stop, but other members are still being asked.
    * - `other-recovery`: its cluster is not a former cluster, but has the same origin as this one.

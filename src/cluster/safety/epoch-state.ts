@@ -47,7 +47,7 @@ export interface EpochState {
   readonly tookOverAt?: EpochPosition & { readonly isRestored?: true };
   /**
    * The highest timeline that a previously appointed primary may have started. Absent if that is not above
-   * the timeline of `appointedAt`, or below feature level 7.
+   * the timeline of `appointedAt`, and in an epoch that was stored without it.
    */
   readonly takenTimeline?: TimelineId;
   /** The epochs that wrote the timelines in this epoch's history. */
@@ -87,8 +87,7 @@ export interface EpochState {
   readonly resume?: ResumePermission;
   /**
    * Set if WAL segments before this position have vanished from a running primary, so that standbys may have
-   * confirmed zeros instead of WAL. Only a replay up to this position proves that a member has that WAL. The
-   * field needs feature level 8.
+   * confirmed zeros instead of WAL. Only a replay up to this position proves that a member has that WAL.
    */
   readonly doubtedLsn?: Lsn;
 }
@@ -179,7 +178,7 @@ export interface AcceptedLoss {
   readonly position: Position;
   readonly expiresAtMs: number;
   readonly by: string;
-  /** True if the member's data was restored to an earlier time. This is never set below feature level 6. */
+  /** True if the member's data was restored to an earlier time. */
   readonly isRestored?: true;
   /**
    * The members that the operator was shown as having more, or perhaps more (`warningsOf`). Absent for restored data,

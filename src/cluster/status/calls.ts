@@ -13,9 +13,7 @@ export const SURVEY_HOST = hostCall({
   answer: parseUnchecked<HostSurvey>,
 });
 
-/**
- * Asks a member for the connection count and the size of its PostgreSQL. Releases before 0.6.0 do not answer.
- */
+/** Asks a member for the connection count and the size of its PostgreSQL. */
 export const READ_USAGE = hostCall({
   method: "read-usage",
   deadlineMs: 3_000,

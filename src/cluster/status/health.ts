@@ -46,10 +46,10 @@ export interface HealthView {
   readonly isPrimarySeen: boolean;
   /**
    * The timeouts for a stalled disk (`diskMs`) and for an unresponsive host (`hostMs`), as in
-   * `FailureTimeouts`. Absent if the member is of an older release.
+   * `FailureTimeouts`.
    */
-  readonly diskMs?: number;
-  readonly hostMs?: number;
+  readonly diskMs: number;
+  readonly hostMs: number;
   /**
    * True if there may be a new primary that this host does not know of. Absent in the member's view, because
    * the member would know of a new primary.
@@ -84,10 +84,7 @@ export interface HealthView {
   readonly isHead?: true;
   /** The state of the host's pooler. Absent if the host has no pooler. */
   readonly pooler?: PoolerState;
-  /**
-   * Why the pooler has closed its port. Absent if the pooler is not `closed`, or if the member is of an older
-   * release.
-   */
+  /** Why the pooler has closed its port. Absent if the pooler is not `closed`. */
   readonly poolerClosedFor?: PortClosedReason;
   /** True if the pooler reaches no writable primary, because this host is cut off from the other members. */
   readonly isPoolerCutOff?: boolean;
@@ -98,7 +95,11 @@ export interface HealthView {
   readonly balancing: LoadBalancerTags;
 }
 
-export type HealthState = WritabilityState & { readonly spec: Pick<ClusterSpec, "durability"> };
+export type HealthState = WritabilityState & {
+  readonly spec: Pick<ClusterSpec, "durability">;
+  /** Only a supervisor of the previous release reads this. */
+  readonly featureLevel: number;
+};
 
 export type HealthCheck = (
   view: HealthView | null,

@@ -14,7 +14,6 @@ export interface Obstacles {
   readonly upstream?: UpstreamRefusal;
   /**
    * Why this standby does not stream although it can connect, and the id of the server that has the problem.
-   * Releases before 0.7.0 omit it.
    */
   readonly receiver?: ReceiverProblem & { readonly instance: string };
   /** Reported only by a primary. Absent if a wraparound is far away. */
@@ -25,7 +24,7 @@ export interface Obstacles {
   readonly horizon?: HeldHorizon;
   /**
    * The oldest holder of the xmin horizon on a standby, while the primary reports a holder. Absent if there
-   * is none, or if the member is of an older release.
+   * is none.
    */
   readonly holder?: HorizonHolder;
 }
@@ -46,7 +45,7 @@ export interface UnresolvedName {
   readonly why: string;
   /**
    * Set if this host connects to the addresses that the name last had, so that no change of primary fails
-   * because of the name. Absent if the host cannot do that, or is of an older release.
+   * because of the name. Absent if the host cannot do that.
    */
   readonly isRemembered?: true;
 }
@@ -70,7 +69,7 @@ export interface ReceiverProblem {
   readonly needsRestart: boolean;
   /**
    * Set if the upstream has refused the receiver for lack of a WAL file since the test connection. `error`
-   * alone may be old, or from another upstream. Absent in releases before 0.9.0.
+   * alone may be old, or from another upstream. The previous release omits it.
    */
   readonly isRefusedWal?: true;
 }
@@ -106,10 +105,10 @@ export interface HorizonHolder {
    */
   readonly name: string;
   readonly database: string | null;
-  /** The role of a session. Like `xid`, it is absent if the member is of an older release. */
-  readonly role?: string | null;
+  /** The role of a session. */
+  readonly role: string | null;
   /** The oldest transaction whose row versions the holder needs. */
-  readonly xid?: string;
+  readonly xid: string;
 }
 
 /**
@@ -175,7 +174,7 @@ export function trackHorizonStall(
   { holder, changedRows }: TransactionIdAges,
   nowMs: number,
 ): HorizonStall | null {
-  if (holder?.xid === undefined) return null;
+  if (holder === null) return null;
   if (previous?.xid !== holder.xid) return { xid: holder.xid, sinceMs: nowMs, changedRows };
   // The statistics may have been reset.
   return { ...previous, changedRows: Math.min(previous.changedRows, changedRows) };

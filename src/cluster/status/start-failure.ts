@@ -47,14 +47,11 @@ export interface StartReport {
   readonly startProblem?: string;
   /**
    * Why PostgreSQL rejects the data directory's `postgresql.conf`, and the consequence. Absent if it accepts
-   * the file, or if the member is of an older release.
+   * the file.
    */
   readonly configProblem?: string;
-  /** What `ALTER SYSTEM` has set on this server. Absent if the member is of an older release. */
+  /** What `ALTER SYSTEM` has set on this server. Absent if that is unknown. */
   readonly altered?: AlterSystemValues;
-  /**
-   * Set if Debian's packaging would delete the data, and guacamole cannot prevent that. Absent otherwise, and
-   * if the member is of an older release.
-   */
+  /** Set if Debian's packaging would delete the data, and guacamole cannot prevent that. */
   readonly debiansReach?: { readonly what: string; readonly remedy: string };
 }

@@ -135,8 +135,7 @@ function StaleBanner({ cluster, asked, session }: StaleBannerProps) {
         )}
         <div class="tools">
           {cluster.members
-            // Releases 0.2 and 0.3 have no console.
-            .filter(({ name, version }) => name !== answeredBy && !/^0\.[23]\./.test(version ?? ""))
+            .filter(({ name }) => name !== answeredBy)
             .map(({ name, apiAddress }) => (
               <button
                 key={name}

@@ -63,8 +63,8 @@ function describeLossesIfPromoted(impact: ImpactDocument, successor: string): re
 }
 
 /**
- * Returns the recorded reason why a member was not chosen for promotion. Two reasons that earlier releases
- * recorded in internal terms are reworded.
+ * Returns the recorded reason why a member was not chosen for promotion. Two reasons that a stored record may
+ * have in internal terms are reworded.
  */
 export function whyNotPromoted(reason: string): string {
   return reason.replace(/^as good$/, "as much WAL").replace(/^no pledged standby \((.*)\)$/, "not ready: $1");

@@ -16,8 +16,7 @@ import { type Judgement, type LostVerdict, lost, suspect } from "./judgement.ts"
 export function judgeDisks(status: MemberStatus, diskMs: number, name: string): LostVerdict | null {
   const diskProblem = diskProblemOf(status, diskMs, name);
   const hindrance = status.checks?.hindrance;
-  // A member of a release before 0.6.0 does not report whether PostgreSQL works, so the disk probe alone
-  // decides.
+  // Without a report of whether PostgreSQL works, the disk probe alone decides.
   if (diskProblem === null || hindrance === undefined) return diskProblem;
   if (hindrance === null || hindrance.forMs < diskMs) return null;
   return lost(diskProblem.reason, Math.max(diskProblem.detectionMs, hindrance.forMs), [

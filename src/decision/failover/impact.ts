@@ -158,7 +158,7 @@ function targetOf(view: ClusterView, reign: EpochState, { toId }: PlannedChange)
 function tablesEmptiedBy(change: PlannedChange, { unlogged }: ImpactFacts): ChangeImpact["emptied"] {
   if (!emptiesUnlogged(change)) return { count: 0, first: [], unreadDatabases: 0 };
   if (unlogged === null) return null;
-  const { filled = unlogged.count, first, unreadDatabases } = unlogged;
+  const { filled, first, unreadDatabases } = unlogged;
   return { count: filled, first: first.slice(0, filled), unreadDatabases };
 }
 

@@ -35,7 +35,7 @@ export function decideUpgradeStop(view: MemberView): Plan | null {
   if (postgres.kind === "standby") {
     const { replayedLsn, receivedLsn, isReplayingOwnWal } = postgres;
     const isReplaying = replayedLsn <= endLsn && (receivedLsn > endLsn || isReplayingOwnWal === true);
-    if (!isReplaying) return act("major-stopped", stopStandby(view));
+    if (!isReplaying) return act("major-stopped", stopStandby());
     return isReplayBlocked(postgres)
       ? act("replaying-own-wal", { kind: "free-replay", replayedLsn })
       : wait("replaying-own-wal", null, "soon");

@@ -14,13 +14,9 @@ import { type ClusterView, dataMembers, msSinceContact, recentStatusOf } from ".
 import { REASONS, type Reason } from "../reasons.ts";
 import { failReinit } from "../replication/failed-copies.ts";
 import { msWithoutProgress } from "./operation-waits.ts";
-import { UNTRACKED_CHECKPOINT_MS_MAX } from "./planned-stops.ts";
 
-/**
- * How long an operation may make no progress. This is longer than the checkpoint and the shutdown may take on
- * a primary that does not report their progress.
- */
-export const OPERATION_STALL_MS_MAX = UNTRACKED_CHECKPOINT_MS_MAX.primary + 60_000;
+/** How long an operation may make no progress. */
+export const OPERATION_STALL_MS_MAX = 180_000;
 /**
  * The longer limit for work that shows no progress: `initdb`, the checkpoint before a clone, and the replay
  * after a clone. It also applies to hosts that are being set up.

@@ -60,7 +60,6 @@ import { isReceivingWal } from "../replication/receives-wal.ts";
 import { whyNotBackInStandbyCluster } from "../site/back-in-service.ts";
 import { awaitStandbyClusterLimits } from "../site/decide-limits.ts";
 import { msWithoutProgress } from "./operation-waits.ts";
-import { UNTRACKED_CHECKPOINT_MS_MAX } from "./planned-stops.ts";
 import { NO_RESTART_OBSERVATION, timeoutStartsOf } from "./restart-observation.ts";
 import { isWindowOpen, whyNotRestartUnattended } from "./unattended.ts";
 
@@ -69,6 +68,8 @@ import { isWindowOpen, whyNotRestartUnattended } from "./unattended.ts";
  * the ordinary failover rules apply.
  */
 export const IN_PLACE_RESTART_MS_MAX = 30_000;
+/** The further time without reported progress that a restart in place gets for its checkpoint. */
+const IN_PLACE_CHECKPOINT_MS_MAX = 120_000;
 /** How long a primary that already counts as lost may take to start its planned restart. */
 const UNHEALTHY_PRIMARY_WAIT_MS_MAX = 15_000;
 /**
@@ -300,7 +301,7 @@ function whyStepIsAbandoned(
     const isRefused = status?.detail?.startsWith("restart-in-place:") === true && downSinceMs === null;
     if (isRefused && view.nowMs - sinceMs >= REFUSAL_TRUSTED_AFTER_MS)
       return status?.detail ?? pendingCondition;
-    const maxMs = UNTRACKED_CHECKPOINT_MS_MAX.primary + Math.max(IN_PLACE_RESTART_MS_MAX, timeoutMs);
+    const maxMs = IN_PLACE_CHECKPOINT_MS_MAX + Math.max(IN_PLACE_RESTART_MS_MAX, timeoutMs);
     return passedMs < maxMs
       ? null
       : `after ${Math.round(passedMs / 1000)} s it ${pendingCondition}${detailSuffix}`;

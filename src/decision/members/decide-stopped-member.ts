@@ -22,7 +22,7 @@ export function decideStoppedMember(view: MemberView): Plan | null {
     ({ kind, status, memberId }) => kind === "stop" && status === "running" && memberId === selfId,
   );
   if (isStopRunning && !isEpochSettled(state.reign)) return null;
-  const stop = stopStandby(view);
+  const stop = stopStandby();
   if (postgres.kind === "standby")
     return act("stopping", checkpointBeforeStop(view), ...planPoolerDrain(view), stop);
   if (postgres.kind === "starting" || postgres.kind === "unresponsive") return act("stopping", stop);

@@ -41,7 +41,7 @@ export function restartIfStuck(view: MemberView, reign: EpochState, postgres: St
   if (obstacle.kind === "damaged-wal" && !isPastTimelineSwitch(reign, postgres, obstacle.atLsn)) return null;
   // A restart would resume paused replay, and the pause may be all that preserves a dropped table.
   if (isReplayBlocked(postgres)) return null;
-  return { ...act("restarting-stuck", stopStandby(view)), detail: RESTART_REASONS[obstacle.kind] };
+  return { ...act("restarting-stuck", stopStandby()), detail: RESTART_REASONS[obstacle.kind] };
 }
 
 /**
@@ -68,7 +68,7 @@ export function restartIfProgramReplaced(view: MemberView, postgres: PostgresSta
   const hasReceiver = postgres.kind === "standby" && postgres.walReceiver !== null;
   if (hasReceiver || !isOnlyWaitingForStream(postgres)) return null;
   const detail = "its WAL receiver does not start, and PostgreSQL was updated under the running server";
-  return { ...act("restarting-stuck", stopStandby(view)), detail };
+  return { ...act("restarting-stuck", stopStandby()), detail };
 }
 
 /**

@@ -57,11 +57,6 @@ export class ListenLocations {
   readonly notInForce: readonly string[] = [];
   readonly #postgres: PostgresConfig;
   /**
-   * The server that was running when this member started. It is needed because a supervisor before 0.5.0 does
-   * not report where the server listens.
-   */
-  readonly #serverAtStart: ReturnType<typeof findServer>;
-  /**
    * Where the running server listens, or `afterNextStart` if none is running. Null if that is unknown until the
    * supervisor answers.
    */
@@ -77,7 +72,6 @@ export class ListenLocations {
     runningServer = findServer(postgres.dataDir),
   ) {
     this.#postgres = postgres;
-    this.#serverAtStart = runningServer;
     const why = runningServer && whyNewListenLocationFails(postgres, runningServer.place);
     this.afterNextStart =
       runningServer !== null && why !== null ? runningServer.place : configuredListenLocation(postgres);
@@ -90,9 +84,7 @@ export class ListenLocations {
 
   /** Updates the current location from a report of the supervisor. */
   update({ postmaster }: Pick<SupervisorReport, "postmaster">): void {
-    const locationAtStart =
-      postmaster?.pid === this.#serverAtStart?.pid ? this.#serverAtStart?.place : undefined;
-    this.#current = postmaster?.place ?? locationAtStart ?? this.afterNextStart;
+    this.#current = postmaster?.place ?? this.afterNextStart;
   }
 
   /**

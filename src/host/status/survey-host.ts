@@ -5,7 +5,6 @@
 
 import type { DiskSpaceWatch } from "../../agent/status/disk-space-watch.ts";
 import type { ThisMember } from "../../agent/this-member.ts";
-import { messageOf } from "../../base/message-of.ts";
 import { isFull } from "../../cluster/status/disk-space.ts";
 import type { HostSurvey, SurveyedDisk } from "../../cluster/status/host-survey.ts";
 import { ALIVE_METHOD } from "../../peer/disk-mismatch.ts";
@@ -21,14 +20,14 @@ export async function surveyHost(
 ): Promise<HostSurvey> {
   const otherIds = consensus.state.members.map(({ id }) => id).filter((id) => id !== selfId);
   const answers = await Promise.all(
-    otherIds.map((id) => consensus.call(id, ALIVE_METHOD, null, pingMs).then(() => true, isUnknownMethod)),
+    otherIds.map((id) =>
+      consensus.call(id, ALIVE_METHOD, null, pingMs).then(
+        () => true,
+        () => false,
+      ),
+    ),
   );
   return { disks: disksOf(roomWatch), heardIds: otherIds.filter((_, index) => answers[index]) };
-}
-
-/** Release 0.2.0 refuses the ping as an unknown method, which also proves that the member is alive. */
-function isUnknownMethod(error: unknown): boolean {
-  return messageOf(error).includes(`no member answers '${ALIVE_METHOD}'`);
 }
 
 /**

@@ -81,7 +81,7 @@ export function viewWithoutMember(lastView: HealthView, facts: SupervisorFacts):
 }
 
 function postgresWithoutMember(
-  { state, diskMs = 0, hostMs = 0 }: HealthView,
+  { state, diskMs, hostMs }: HealthView,
   lastStatus: PostgresStatus,
   facts: SupervisorFacts,
 ): PostgresStatus {

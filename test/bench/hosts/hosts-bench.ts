@@ -3,7 +3,7 @@
 import { HAPROXY } from "../../support/applications/local-haproxy.ts";
 import { pgBouncerProgram, whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
 import { releasedBinary } from "../../support/releases/released-binary.ts";
-import { RELEASE_0_7_0 } from "../../support/releases/releases.ts";
+import { RELEASE_0_8_0 } from "../../support/releases/releases.ts";
 import { whyNoHaproxy } from "../../support/status/haproxy.ts";
 import { openArena, until } from "../failover/arena.ts";
 import { GuacamoleServers } from "../failover/rivals/guacamole.ts";
@@ -37,11 +37,11 @@ const CROWDS: readonly Crowd[] = [
   ...[10, 30, 100, MOST_HOSTS].map((hosts) => ({ hosts, isReal: false })),
 ];
 
-/** @param beside the build to compare with. The default is 0.7.0. */
+/** @param beside the build to compare with. The default is 0.8.0. */
 export async function measureHosts(stage: Stage, effort: HostsEffort, beside?: string): Promise<HostsReport> {
   const refusal = whyNoHaproxy ?? whyNoPgBouncer();
   if (refusal !== null) throw new Error(refusal);
-  const peerBinary = beside ?? releasedBinary(RELEASE_0_7_0);
+  const peerBinary = beside ?? releasedBinary(RELEASE_0_8_0);
   const ours = await measureBuild(stage.ours.binary, stage, effort);
   const peer = await measureBuild(peerBinary, stage, effort);
   return { ...effort, haproxy: /version ([\d.]+)/.exec(output([HAPROXY, "-v"]))?.[1] ?? "", ours, peer };

@@ -31,7 +31,7 @@ interface Section {
 /** These directives change neither what a check sends nor when. A member passes a check only with the status 200. */
 const UNRELATED =
   /^(user|group|max-spread-checks|fd-hard-limit|chroot|nbthread|maxconn|mode tcp|option (tcpka|abortonclose)|(srv|cli)tcpka-\w+|timeout (client|server|server-fin)|option httpchk$|http-check (connect default|expect status 200|set-var\S+))( |$)/;
-/** These only route sessions. The file of 0.7.0 has them in sections with checks. */
+/** These only route sessions. */
 const ROUTING = /^(bind|acl|use-server|use_backend|retries|balance|hash-type|tcp-request|option redispatch) /;
 const SERVER_FLAGS = ["check", "check-ssl", "no-ssl-reuse", "backup"];
 const SERVER_SETTINGS = [

@@ -1,27 +1,13 @@
 /** A failover loses commits that a standby still has. That standby's data must stay until an operator decides (F24). */
-import { afterAll, expect } from "bun:test";
+import { expect } from "bun:test";
 import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
-import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
-import { InstalledBinary } from "../../support/releases/installed-binary.ts";
-import { releasedBinary } from "../../support/releases/released-binary.ts";
-import { RELEASE_0_7_0, whyNoHistory } from "../../support/releases/releases.ts";
-import { moveMembers, stopMember } from "../../support/releases/upgrade-steps.ts";
-import { testedBinary } from "../../support/tested-binary.ts";
+import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const ROWS = "100";
 const count = (table: string) => `SELECT count(*) FROM ${table}`;
-
-const installed = new InstalledBinary(testedBinary());
-afterAll(() => installed.remove());
-
-/** A cluster of 0.7.0, whose successors get the promote signal before their replay has ended. */
-function makeOldCluster() {
-  installed.replace(releasedBinary(RELEASE_0_7_0));
-  return makeCluster(3, newestPostgres(), undefined, installed.path);
-}
 
 async function run(life: ClusterLife, member: LocalMember, ...statements: readonly string[]): Promise<void> {
   for (const statement of statements) expect(await life.sql(member, statement)).not.toContain("ERROR");
@@ -92,21 +78,30 @@ async function damageSuccessor(life: ClusterLife, table: string, untilRemoval: (
 const signalCount = (life: ClusterLife, member: LocalMember) =>
   life.countEvents(member, "supervisor.promote.signalled");
 
-/** The successor runs 0.7.0, and the other members run this build. Its WAL is damaged after the promote signal. */
-async function promoteShort(life: ClusterLife, table: string) {
-  await life.untilWhole();
-  const [old, standby] = (await life.standbys()) as [LocalMember, LocalMember];
-  await moveMembers(life, installed, RELEASE_0_7_0, [old]);
-  await moveMembers(life, installed, null, [standby, await life.primary()]);
-  const signals = signalCount(life, old);
-  const members = await damageSuccessor(life, table, () =>
-    life.until(`${old.name} has the promote signal`, async () => signalCount(life, old) > signals),
-  );
-  await untilIs(life, old, `SELECT pg_is_in_recovery(), (${count(table)})`, "f|0");
-  await life.seen("its promotion is recorded", ({ reign }) => reign?.timeline != null);
-  await stopMember(old);
-  await life.cluster.start(old);
-  return members;
+/** The primary returns from a young snapshot. @returns the standby that has the later commits, and starts last. */
+async function loseEndOfPrimary(life: ClusterLife, table: string): Promise<LocalMember> {
+  await untilSynchronous(life, 2);
+  const primary = await life.primary();
+  const [early, late] = (await life.standbys()) as [LocalMember, LocalMember];
+  await run(life, primary, `CREATE TABLE ${table} (n int)`);
+  await life.cluster.killEverything(early);
+  await untilSynchronous(life, 1);
+  // Without members, the Raft log records no position that would expose the snapshot.
+  for (const member of [primary, late]) await life.cluster.killMemberProcess(member);
+  const volume = dirname(primary.dataDirectory);
+  life.cluster.freezeEverything(primary);
+  expect(Bun.spawnSync(["cp", "-a", volume, `${volume}.snapshot`]).stderr.toString()).toBe("");
+  life.cluster.thawEverything(primary);
+  await run(life, primary, `INSERT INTO ${table} SELECT generate_series(1, ${ROWS})`);
+  for (const member of [primary, late]) await life.cluster.killEverything(member);
+  rmSync(volume, { recursive: true });
+  renameSync(`${volume}.snapshot`, volume);
+
+  for (const member of [primary, early]) await life.cluster.start(member);
+  await life.seen("the cluster takes writes", ({ isWritable }) => isWritable);
+  expect(await life.sql(await life.primary(), count(table))).toBe("0");
+  await life.cluster.start(late);
+  return late;
 }
 
 describeLife(
@@ -129,80 +124,43 @@ describeLife(
 
 describeLife(
   "commits that a failover has lost",
-  makeOldCluster,
+  () => makeCluster(3),
   (part) => {
-    part("stay on the most advanced member after a promotion that stopped short", async (life) => {
-      await life.bringUp();
-      const { former, successor, sound } = await promoteShort(life, "first");
-      const { text, hint } = await untilKept(life, sound);
-      expect(text).toContain(wording("commits-wait-meanwhile"));
-      expect(hint).toContain(`:${sound.postgresPort}`);
-      expect(await life.sql(sound, count("first"))).toBe(ROWS);
-
-      // With the successor's history file, PostgreSQL would not return to these rows by itself.
-      await life.cluster.killEverything(sound);
-      const [from, to] = [join(successor.dataDirectory, "pg_wal"), join(sound.dataDirectory, "pg_wal")];
-      for (const name of readdirSync(from).filter((each) => each.endsWith(".history")))
-        writeFileSync(join(to, name), readFileSync(join(from, name)));
-      await life.cluster.start(sound);
-      await untilIs(life, sound, count("first"), ROWS);
-
-      await life.cluster.start(former);
-      await untilKept(life, former);
-      await life.seen("the other standby lets commits go on", ({ isWritable }) => isWritable);
-      await untilIs(life, sound, count("first"), "0");
-      expect(await life.sql(former, count("first"))).toBe(ROWS);
-
-      await life.command("member", "reinit", former.name);
-      await life.untilWhole();
-      await life.untilNoWarning();
-      expect(await life.sql(former, count("first"))).toBe("0");
-    });
-
-    part("return to the cluster if an operator adopts the kept data", async (life) => {
-      const { former, sound } = await promoteShort(life, "second");
-      await untilKept(life, sound);
-      await life.command("restore", "adopt", sound.name, "--yes");
-      await life.cluster.start(former);
-      expect((await life.untilWhole()).reign?.primary).toBe(sound.name);
-      await life.untilNoWarning();
-      for (const member of life.cluster.members) await untilIs(life, member, count("second"), ROWS);
-    });
-
     part(
       "stay on a standby that starts after the primary has returned from a young snapshot",
       async (life) => {
-        const primary = await life.primary();
-        const [early, late] = (await life.standbys()) as [LocalMember, LocalMember];
-        await run(life, primary, "CREATE TABLE third (n int)");
-        await life.cluster.killEverything(early);
-        await untilSynchronous(life, 1);
-        // Without members, the Raft log records no position that would expose the snapshot.
-        for (const member of [primary, late]) await life.cluster.killMemberProcess(member);
-        const volume = dirname(primary.dataDirectory);
-        life.cluster.freezeEverything(primary);
-        expect(Bun.spawnSync(["cp", "-a", volume, `${volume}.snapshot`]).stderr.toString()).toBe("");
-        life.cluster.thawEverything(primary);
-        await run(life, primary, `INSERT INTO third SELECT generate_series(1, ${ROWS})`);
-        for (const member of [primary, late]) await life.cluster.killEverything(member);
-        rmSync(volume, { recursive: true });
-        renameSync(`${volume}.snapshot`, volume);
-
-        for (const member of [primary, early]) await life.cluster.start(member);
-        await life.seen("the cluster takes writes", ({ isWritable }) => isWritable);
-        expect(await life.sql(await life.primary(), count("third"))).toBe("0");
-        await life.cluster.start(late);
-        const { text } = await untilKept(life, late);
+        await life.bringUp();
+        const late = await loseEndOfPrimary(life, "first");
+        const { text, hint } = await untilKept(life, late);
         expect(text).not.toContain(wording("commits-wait-meanwhile"));
-        await untilIs(life, late, count("third"), ROWS);
+        expect(hint).toContain(`:${late.postgresPort}`);
+        await untilIs(life, late, count("first"), ROWS);
         const [failover] = JSON.parse(await life.command("history", "--output", "json"));
         expect(failover.loss).toContain(wording("another-member-had-more"));
+
+        // With the successor's history file, PostgreSQL would not return to these rows by itself.
+        const successor = await life.primary();
+        await life.cluster.killEverything(late);
+        const [from, to] = [join(successor.dataDirectory, "pg_wal"), join(late.dataDirectory, "pg_wal")];
+        for (const name of readdirSync(from).filter((each) => each.endsWith(".history")))
+          writeFileSync(join(to, name), readFileSync(join(from, name)));
+        await life.cluster.start(late);
+        await untilIs(life, late, count("first"), ROWS);
 
         await life.command("member", "reinit", late.name);
         await life.untilWhole();
         await life.untilNoWarning();
+        expect(await life.sql(late, count("first"))).toBe("0");
       },
     );
+
+    part("return to the cluster if an operator adopts the kept data", async (life) => {
+      const late = await loseEndOfPrimary(life, "second");
+      await untilKept(life, late);
+      await life.command("restore", "adopt", late.name, "--yes");
+      expect((await life.untilWhole()).reign?.primary).toBe(late.name);
+      await life.untilNoWarning();
+      for (const member of life.cluster.members) await untilIs(life, member, count("second"), ROWS);
+    });
   },
-  whyNoHistory(RELEASE_0_7_0),
 );

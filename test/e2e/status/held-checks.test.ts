@@ -1,4 +1,4 @@
-/** Real HAProxies with the files of 0.7.0 and of this build, before members of both releases. */
+/** Real HAProxies of which one asks for held checks, and one does not. */
 import { afterAll, expect } from "bun:test";
 import { once } from "node:events";
 import { mkdtempSync } from "node:fs";
@@ -6,26 +6,18 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
-import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
+import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { HeldSession, HeldSessions, holdReader, READING } from "../../support/postgres/held-session.ts";
-import { InstalledBinary } from "../../support/releases/installed-binary.ts";
-import { releasedBinary } from "../../support/releases/released-binary.ts";
-import { RELEASE_0_7_0, whyNoHistory } from "../../support/releases/releases.ts";
-import { commandOf, moveMembers, stopMember } from "../../support/releases/upgrade-steps.ts";
+import { stopMember } from "../../support/releases/upgrade-steps.ts";
 import { Haproxy, whyNoHaproxy } from "../../support/status/haproxy.ts";
 import { endAll, endings, listen } from "../../support/status/imitated-hosts.ts";
-import { testedBinary } from "../../support/tested-binary.ts";
 
-/** The number of checks of one member by the file of 0.7.0 that a comparison waits for. */
+/** The number of checks of one member without holds that a comparison waits for. */
 const COMPARED_CHECKS = 60;
 /** A check that HAProxy has timed at this length, and that got an answer, was held. */
 const HELD_MS_MIN = 1_800;
 
-const installed = new InstalledBinary(testedBinary());
-afterAll(async () => {
-  await endAll();
-  installed.remove();
-});
+afterAll(endAll);
 
 /** Starts an HAProxy whose checks are counted on their way to the members. */
 async function startHaproxy(life: ClusterLife, edit: (config: string) => string = (config) => config) {
@@ -77,31 +69,18 @@ async function startHaproxy(life: ClusterLife, edit: (config: string) => string 
 
 type Balancer = Awaited<ReturnType<typeof startHaproxy>>;
 let present: Balancer;
-let released: Balancer;
+let unheld: Balancer;
 
-/** Returns, for each member, the checks of this build's file as a share of the checks of 0.7.0's file. */
+/** Returns, for each member, the number of checks with holds as a share of those without. */
 async function sharesOfChecks(life: ClusterLife, members: readonly LocalMember[]): Promise<number[]> {
   const counters = members.map((member) => {
-    const [ours, theirs] = [present.checksOf(member), released.checksOf(member)];
-    return { ours: () => present.checksOf(member) - ours, theirs: () => released.checksOf(member) - theirs };
+    const [ours, theirs] = [present.checksOf(member), unheld.checksOf(member)];
+    return { ours: () => present.checksOf(member) - ours, theirs: () => unheld.checksOf(member) - theirs };
   });
   await life.until("checks are counted", async () =>
     counters.some(({ theirs }) => theirs() >= COMPARED_CHECKS),
   );
   return counters.map(({ ours, theirs }) => ours() / theirs());
-}
-
-/** Returns the pauses between the checks of a file, by path and setting, as in `/primary downinter`. */
-function pausesOf(config: string): Record<string, number> {
-  const checks = [...config.matchAll(/OPTIONS (?:uri )?(\/\w+)[\s\S]*?( inter .*)/g)];
-  return Object.fromEntries(
-    checks.flatMap(([, path, settings = ""]) =>
-      [...settings.matchAll(/(\w*inter) (\d+)(m?s)/g)].map(([, key, count, unit]) => [
-        `${path} ${key}`,
-        Number(count) * (unit === "s" ? 1_000 : 1),
-      ]),
-    ),
-  );
 }
 
 function untilHeld(life: ClusterLife, member: LocalMember): Promise<void> {
@@ -121,11 +100,11 @@ function untilAnsweredAtOnce(life: ClusterLife, member: LocalMember): Promise<vo
 /** Opens a session at both ports of each HAProxy. */
 function openSessions(life: ClusterLife): HeldSessions {
   return new HeldSessions(
-    [present, released]
+    [present, unheld]
       .flatMap(({ writePort, readPort }) => [writePort, readPort])
       .map((port) => new HeldSession(port, READING)),
     (what, condition) => life.until(what, condition),
-    () => present.said + released.said,
+    () => present.said + unheld.said,
   );
 }
 
@@ -134,9 +113,9 @@ async function switchOver(life: ClusterLife, to: LocalMember): Promise<void> {
   expect(await life.ask(await life.primary(), "switchover", "--to", to.name)).toMatchObject({ exitCode: 0 });
   await life.untilWhole();
   await life.until("both HAProxies follow", async () =>
-    [present, released].every(({ writesTo }) => writesTo === to.name),
+    [present, unheld].every(({ writesTo }) => writesTo === to.name),
   );
-  for (const { writePort } of [present, released]) {
+  for (const { writePort } of [present, unheld]) {
     const until = (condition: () => Promise<boolean>) => life.until(`writers reach ${to.name}`, condition);
     await (
       await holdReader({ port: writePort, server: `${to.host.address}:${to.postgresPort}`, until })
@@ -146,39 +125,16 @@ async function switchOver(life: ClusterLife, to: LocalMember): Promise<void> {
 
 describeLife(
   "held health checks",
-  () => {
-    installed.replace(releasedBinary(RELEASE_0_7_0));
-    return makeCluster(3, newestPostgres(), undefined, installed.path);
-  },
+  () => makeCluster(3),
   (part) => {
     const standby = async (life: ClusterLife) => (await life.standbys())[0] as LocalMember;
 
-    part(
-      "members of 0.7.0 are asked no more often than by their own file, and are followed",
-      async (life) => {
-        await life.bringUp("orders");
-        await life.startWriting();
-        const printed = await commandOf(RELEASE_0_7_0, life, "haproxy");
-        present = await startHaproxy(life);
-        released = await startHaproxy(life, (config) => {
-          const binds = config.match(/bind .*/g) ?? [];
-          const isRoot = process.getuid?.() === 0;
-          const usable = isRoot ? printed : printed.replaceAll(/^ {2}(user|group) haproxy\n/gm, "");
-          return `${usable.replaceAll(/bind .*/g, () => binds.shift() ?? "")}\n`;
-        });
-        await life.until("both know the primary", async () => present.knowsRoles && released.knowsRoles);
-        const pauses = pausesOf(await life.command("haproxy"));
-        const formerPauses = Object.entries(pausesOf(printed));
-        expect(formerPauses.map(([key]) => key).toSorted()).toEqual(Object.keys(pauses).toSorted());
-        expect(formerPauses.filter(([key, ms]) => (pauses[key] ?? 0) < ms)).toEqual([]);
-        // A pause begins when a check ends, so on a busy host the HAProxy with the faster handshake gets ahead.
-        expect(Math.max(...(await sharesOfChecks(life, life.cluster.members)))).toBeLessThan(2);
-        await switchOver(life, await standby(life));
-      },
-    );
-
-    part("members of this build hold only the checks of the file that asks for it", async (life) => {
-      await moveMembers(life, installed, null, life.cluster.members);
+    part("members hold only the checks of the file that asks for it", async (life) => {
+      await life.bringUp("orders");
+      await life.startWriting();
+      present = await startHaproxy(life);
+      unheld = await startHaproxy(life, (config) => config.replaceAll(/\?hold_ms=\d+/g, ""));
+      await life.until("both know the primary", async () => present.knowsRoles && unheld.knowsRoles);
       for (const member of await life.standbys()) await untilHeld(life, member);
       expect(Math.max(...(await sharesOfChecks(life, await life.standbys())))).toBeLessThan(0.6);
       await switchOver(life, await standby(life));
@@ -235,5 +191,5 @@ describeLife(
       await switchOver(life, member);
     });
   },
-  whyNoHaproxy ?? whyNoHistory(RELEASE_0_7_0),
+  whyNoHaproxy,
 );

@@ -1,20 +1,18 @@
 /** Ambushes in which a failover cannot help losing acknowledged commits, and only another member's WAL shows that afterwards (F24). */
-import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import { commitRulesOf } from "../../../src/cluster/safety/epoch-state.ts";
 import type { Scene } from "./ambushes.ts";
 import { losePower } from "./host.ts";
 
 const SETTLE_MS = 8_000;
 
-/** Whether every commit waits for a standby, and the cluster records what a failover guarantees. */
+/** Whether every commit waits for a standby. */
 function isGuaranteed(scene: Scene): boolean {
   const { world } = scene.simulation;
   if (world.latest.spec.durability.mode === "async") return false;
-  scene.simulation.agree({ kind: "raise-feature-level", level: FEATURE_LEVEL });
   const isSettled = () => {
-    const { reign, featureLevel } = world.latest;
+    const { reign } = world.latest;
     const rules = reign === null ? [] : commitRulesOf(reign);
-    return featureLevel >= 9 && rules.length === 1 && rules[0]?.standbyIds.length === 2 && rules[0].k === 1;
+    return rules.length === 1 && rules[0]?.standbyIds.length === 2 && rules[0].k === 1;
   };
   scene.runUntil(isSettled);
   return isSettled();

@@ -490,11 +490,11 @@ export class Invariants {
 
   /** F18: only an operator goes back to what a restore has replaced. */
   #checkRestore({ memberId, loss }: Extract<Change, { kind: "appoint" }>): void {
-    const { hosts, latest } = this.#world;
+    const { hosts } = this.#world;
     const host = hosts.find(({ id }) => id === memberId);
     if (this.#acceptedId === memberId) this.#givenUp = null;
     this.#acceptedId = null;
-    if (host === undefined || latest.featureLevel < 7) return;
+    if (host === undefined) return;
     if (loss === RESTORE_LOSS_TEXT) {
       const kept = new Set(host.postgres.wal);
       this.#givenUp = new Set(
@@ -508,7 +508,6 @@ export class Invariants {
 
   /** F19: no two promotions take the same number. */
   #checkTimelines(): void {
-    if (this.#world.latest.featureLevel < 7) return;
     for (const { name, postgres, isUp } of this.#world.hosts) {
       if (!isUp || (postgres.kind !== "primary" && postgres.promotion !== "opening")) continue;
       const key = `${postgres.system} ${postgres.timeline}`;

@@ -122,7 +122,9 @@ export class MemberProcess {
       selfId: host.id,
       bootId: this.bootId,
       life: host.lives,
+      upgradedAtMs: 0,
       version: "model",
+      release: "model",
       consensus: this.consensus,
       leaderDecision: () => this.#leader.decision,
       local:
@@ -340,12 +342,12 @@ export class MemberProcess {
 
   /** Only where changes begin unattended are there tables with rows, slow or failed looks, and slots for the history. */
   #gatherFacts({ state }: ClusterView): Promise<ImpactFacts> {
-    const none = { count: 0, first: [], unreadDatabases: 0 };
+    const none = { count: 0, filled: 0, first: [], unreadDatabases: 0 };
     if (state.spec.maintenance === undefined && state.spec.placement === undefined)
       return Promise.resolve({ unlogged: none, users: {} });
     const { chance } = this.#world;
     const users = Object.fromEntries(state.members.map(({ id }) => [id, { sessions: 0, slots: [] }]));
-    const unlogged = chance.is(0.2) ? { ...none, count: 1, first: ["shop.public.carts"] } : none;
+    const unlogged = chance.is(0.2) ? { ...none, count: 1, filled: 1, first: ["shop.public.carts"] } : none;
     const facts = chance.is(0.1) ? NO_IMPACT_FACTS : { unlogged, users };
     return new Promise((resolve) => {
       this.#world.later(this.#host, chance.share() * 500, () => this.enter(() => resolve(facts)));

@@ -309,14 +309,8 @@ export class ModelSupervisorPort implements SupervisorPort {
 
   #look(isStarting?: true): SupervisorReport {
     this.#sabotage.beforeALook(this.#invariants, this.#process);
-    const { supervisor } = this.#host;
-    const look: SupervisorReport = {
-      ...supervisor.look(isStarting),
-      ...(supervisor.tellsHeadway && { tellsHeadway: true }),
-    };
-    return this.#world.theme === "sites"
-      ? { ...look, knowsSites: true }
-      : (this.#host.upgrading?.added(look) ?? look);
+    const look = this.#host.supervisor.look(isStarting);
+    return this.#world.theme === "sites" ? look : (this.#host.upgrading?.added(look) ?? look);
   }
 }
 

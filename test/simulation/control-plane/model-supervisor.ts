@@ -139,8 +139,6 @@ export class ModelSupervisor {
   /** The next rewind breaks off in the middle. */
   breaksRewind = false;
   isDiskFull = false;
-  /** Otherwise its member has fixed limits, as beside an older supervisor. */
-  tellsHeadway = false;
   /** This work of its PostgreSQL is not through before that true time. */
   slowWork: { readonly work: WatchedWork; readonly untilMs: number; readonly advances: boolean } | null =
     null;

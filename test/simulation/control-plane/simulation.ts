@@ -59,7 +59,6 @@ export class Simulation {
     const people = new People(this.#world, this.#group, (host) => this.#faults.startMember(host));
     this.#people = people;
     this.#faults = new Faults(this.#world, this.#invariants, this.#group, people);
-    for (const { supervisor } of this.#world.hosts) supervisor.tellsHeadway = theme === "clean-stops";
     for (const host of this.#world.hosts) this.#faults.startMember(host);
   }
 

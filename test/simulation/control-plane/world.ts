@@ -210,7 +210,7 @@ export class World {
   hadCopies = false;
   /** A fault that no failover can see has taken commits of this epoch or an earlier one. To those, F24 applies in place of F1. */
   hiddenLossEpoch: Epoch | null = null;
-  /** The promotion of this epoch has stopped short of its appointment, as only that of a release before 0.8.0 can. */
+  /** The promotion of this epoch has stopped short of its appointment, because its WAL was damaged after the promote signal. */
   shortEpoch: Epoch | null = null;
   /** Some host has another address than it began with. */
   hasMoves = false;

@@ -70,7 +70,6 @@ function viewOf(host: Host, hearsPrimary: boolean): MemberView {
     hasStandbySignal: server.mode !== "primary" && server.mode !== "stopping",
     timelineMark: timelineMarkOf(server),
     settingsHash: settings && JSON.stringify(settings),
-    supportsAccessRules: false,
     hasRule: hasRuleSinceStart(host.stored) || watchOf(host).hasCheckpointedWithRule,
     dialled: settings?.upstream ?? null,
     reignKnownMs: LONG_MS,

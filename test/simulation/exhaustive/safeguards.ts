@@ -23,7 +23,7 @@ const PROMOTE = "decision/safety/promote-member.ts";
 const OFFER = "decision/failover/offer-loss.ts";
 const FENCING_STATE = "supervisor/safety/fencing-state.ts";
 
-/** 0.7.0 let any standby that streams into a rule. Today that guards F28 a second time, so it is removed together with the gate. */
+/** The check of who may join a rule guards F28 a second time, so it is removed together with the gate. */
 const ANY_STANDBY_JOINS_A_RULE: readonly SourceChange[] = [
   { file: SETTLE, find: "position.timeline === lineage?.timeline", replace: "true" },
   {

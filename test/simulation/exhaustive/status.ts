@@ -40,6 +40,7 @@ export function primaryStatusOf(server: Server): PrimaryStatus {
   const standbys = server.senders
     .filter(({ isConnected }) => isConnected)
     .map(({ standby, flushed, rule }) => ({
+      pid: 1,
       name: standbyNameOf(standby),
       state: "streaming",
       flushedLsn: lsnOf(flushed),

@@ -17,7 +17,6 @@ function cluster(seed: number) {
       simulation.step(false);
     }
   };
-  for (const { supervisor } of world.hosts) supervisor.tellsHeadway = true;
   simulation.heal();
   // A standby that has only just begun to stream is refused as a switchover's target.
   const isSettled = () =>

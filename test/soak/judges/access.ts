@@ -66,7 +66,7 @@ async function tryLogins({ host, port, database }: Entrance): Promise<string | n
 /** The list has every server of both sites, and both databases of every pooler. */
 export async function entrancesOf(world: World): Promise<readonly Entrance[]> {
   const site = new SecondSite(world);
-  // The soak upgrades no second site, so that of an earlier release may not copy the rules.
+  // The soak upgrades no second site, so that of the previous release may not copy the rules.
   const isLinked = formerRelease(world.shape) === null && site.exists && (await site.status()).site != null;
   const { database } = LOGIN;
   return [

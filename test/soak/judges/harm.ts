@@ -37,8 +37,6 @@ export interface Evidence {
   readonly endedElsewhere: readonly string[];
   /** Witnesses too. */
   readonly members: number;
-  /** Silences up to that long, taken together, excuse nothing. */
-  readonly borneMs: number;
   /** The primary stops when it cannot renew its lease. */
   readonly hasLease: boolean;
 }
@@ -111,8 +109,11 @@ function unexcused(evidence: Evidence): readonly Harm[] {
   return harms;
 }
 
+/** Silences up to this long, taken together, excuse nothing: the manual promises that they do no harm. */
+const BORNE_MS = 5_000;
+
 /** One silence may follow another so closely that nobody can tell them apart. */
-function excusing({ causes, borneMs }: Evidence): readonly Happened[] {
+function excusing({ causes }: Evidence): readonly Happened[] {
   const silentMs = causes.reduce((sum, { kind, ms }) => sum + (kind === "silences" ? ms : 0), 0);
-  return causes.filter(({ kind }) => kind !== "silences" || silentMs > borneMs);
+  return causes.filter(({ kind }) => kind !== "silences" || silentMs > BORNE_MS);
 }

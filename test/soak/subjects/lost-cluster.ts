@@ -82,7 +82,6 @@ export const subject = (): Subject => {
     choices: { "power-cut": ["never", "never", "1", "2", "3", "5"] },
     /** The other subjects' books hold only if the backup has the present spec. */
     async prepare(world) {
-      if (!(await world.isUpToDate())) return;
       safe ??= await fillSafe(world);
       await insist(world, ["backup", "create"]);
     },

@@ -41,10 +41,10 @@ const rehearse = action({
   choices: { on: ["any", "any", "primary"] },
   prepare: untilOffered,
   async run(scene, { on }) {
-    const { world, cast } = scene;
+    const { cast } = scene;
     const where = on === "any" ? [] : ["--member", cast[on].name];
     const { outcome, told } = await scene.operate(["backup", "rehearse", ...where]);
-    if (scene.isCalm && outcome === "refused" && !SAYS.hostIsBusy.test(told) && (await world.isUpToDate()))
+    if (scene.isCalm && outcome === "refused" && !SAYS.hostIsBusy.test(told))
       throw new Finding("a rehearsal begins with nothing in its way", told);
   },
 });

@@ -53,12 +53,10 @@ export const subject = (): Subject => {
     async run(scene, { keep }) {
       const { world } = scene;
       const words = ["backup", "set", ...RETENTIONS[keep].words];
-      if (world.shape.origin === "from-0.3.0") world.expectedWarnings.add("wal-dir-unset");
       if (keep === "off") world.expectedWarnings.add("protection-ended");
       const { outcome } = await scene.operate(words);
       if (outcome === "refused") return;
       await scene.troubles;
-      if (!(await world.isUpToDate())) return;
       if (outcome === "open") await insist(world, words);
       kept = [...kept, keep];
     },

@@ -45,7 +45,6 @@ export const subject = (): Subject => {
       const { outcome } = await scene.operate(words);
       if (outcome === "refused") return;
       await scene.troubles;
-      if (!(await scene.world.isUpToDate())) return;
       if (outcome === "open") await insist(scene.world, words);
       wanted = to;
     },

@@ -40,7 +40,7 @@ const MISHAPS = {
 const comesAndGoes = (shape: Shape): boolean => shape["second-site"] === "no";
 
 async function prepare(world: World): Promise<void> {
-  if (await world.isUpToDate()) await new SecondSite(world).untilLinked();
+  await new SecondSite(world).untilLinked();
 }
 
 const link = action({
@@ -49,7 +49,7 @@ const link = action({
   fits: comesAndGoes,
   choices: {},
   async prepare(world) {
-    if (await world.isUpToDate()) await new SecondSite(world).form();
+    await new SecondSite(world).form();
   },
   async run({ world, isCalm, troubles }) {
     const site = new SecondSite(world);

@@ -1,4 +1,4 @@
-/** guacamole is replaced on one host after another: an earlier release by this build, or this build by another one. */
+/** guacamole is replaced on one host after another: the previous release by this build, or this build by another one. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { writeAnotherBuild } from "../../support/releases/installed-binary.ts";
@@ -8,7 +8,7 @@ import { SAYS } from "../messages.ts";
 import { insist } from "../operator.ts";
 import { formerRelease } from "../shape.ts";
 import { action, Finding, type Subject } from "../subject.ts";
-import { BORNE_MS, type World } from "../world.ts";
+import type { World } from "../world.ts";
 
 const startTimes = async (world: World): Promise<string> =>
   (await Promise.all(world.servers.map((host) => host.ask("select pg_postmaster_start_time()")))).join(", ");
@@ -41,19 +41,13 @@ export const subject = (): Subject => {
       // The other build is this one with a patched name, and tells that name from the same one that it is sent.
       if (world.binary === another) world.expectedWarnings.add("releases-differ");
       const others = [...world.members].filter((host) => host !== cast.primary);
-      // As the manual says for a busy host: the lease of an earlier release is four seconds.
-      const needsLongLease = world.hasLease && world.borneMs === 0;
-      if (needsLongLease) await insist(world, ["topology", "set", "--lease", "30s"]);
       const before = await startTimes(world);
       for (const host of first === "primary" ? [cast.primary, ...others] : [...others, cast.primary])
         await replace(world, host, world.binary);
       const after = await startTimes(world);
       if (isCalm && after !== before)
         throw new Finding("PostgreSQL runs on through an upgrade", `${before} became ${after}`);
-      if (finish === "no" || world.borneMs > 0) return;
-      await insist(world, ["upgrade", "finish"], { isNeedless: SAYS.upgradeFinished });
-      await insist(world, ["topology", "set", "--patience", "6500ms"]);
-      world.borneMs = BORNE_MS;
+      if (finish === "yes") await insist(world, ["upgrade", "finish"], { isNeedless: SAYS.upgradeFinished });
     },
   });
   return { actions: [upgrade] };

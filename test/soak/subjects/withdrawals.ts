@@ -6,7 +6,6 @@
 import type { Host } from "../host.ts";
 import { type Entrance, entrancesOf } from "../judges/access.ts";
 import { insist } from "../operator.ts";
-import { formerRelease } from "../shape.ts";
 import { action, Finding, type Subject } from "../subject.ts";
 import type { World } from "../world.ts";
 
@@ -83,8 +82,6 @@ export const subject = (): Subject => {
     name: "withdraw",
     kind: "operator",
     weight: 2,
-    // An earlier release cannot lock a rotated role.
-    fits: (shape) => formerRelease(shape) === null,
     choices: { by: Object.keys(WAYS) as (keyof typeof WAYS)[] },
     async prepare(world) {
       const name = `leaver${++leavers}`;

@@ -7,7 +7,7 @@ import { RETAIN_FOR_UNREACHABLE_MS_MAX } from "../../../src/decision/replication
 import { wording } from "../../support/wording/wording.ts";
 import { M1, M2, M3, observed, PRIMARY, STANDBY, stateOf, statusOf } from "../api/fixture.ts";
 
-const HOLDER = { kind: "slot", name: "cascade", database: null, xid: "7" } as const;
+const HOLDER = { kind: "slot", name: "cascade", database: null, role: null, xid: "7" } as const;
 
 /** m2, whose timeline began at 100. */
 function standbyWith(slots: Record<string, number>, isHeeded = true) {

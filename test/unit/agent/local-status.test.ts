@@ -135,7 +135,7 @@ test("readLocalStatus() reports the last whole record of a standby whose stream 
   };
   expect(await received(16_384, { ...LOOK, wholeLsn: lsn(9_000) })).toBe(lsn(9_000));
   expect(await received(16_000, { ...LOOK, wholeLsn: lsn(9_000) })).toBe(lsn(16_000));
-  // An older supervisor does not tell. Too much is safe, and too little is not.
+  // The supervisor may not know. Too much is safe, and too little is not.
   expect(await received(16_384, LOOK)).toBe(lsn(16_384));
 });
 

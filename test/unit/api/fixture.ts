@@ -139,7 +139,8 @@ export const PRIMARY: PrimaryStatus = {
   ancestors: [],
   checkpointTimeline: 3 as TimelineId,
   synchronous: { names: 'ANY 1 ("guacamole:m2","guacamole:m3")', sinceLsn: 1 as Lsn },
-  standbys: ["guacamole:m2", "guacamole:m3"].map((name) => ({
+  standbys: ["guacamole:m2", "guacamole:m3"].map((name, pid) => ({
+    pid,
     name,
     state: "streaming",
     flushedLsn: 4_999_000 as Lsn,
@@ -174,7 +175,9 @@ export function statusOf(
   return {
     memberId,
     bootId: "boot",
+    life: 1,
     sequence: 1,
+    logIndex: 0 as LogIndex,
     postgres,
     promises: { newestEpoch: 3 as Epoch, pledgedEpoch: 2 as Epoch, walEpoch: 3 as Epoch, timelines: [] },
     work: null,
@@ -183,7 +186,9 @@ export function statusOf(
     leading: null,
     isRebuilt: false,
     version: "0.1.0",
+    release: "0.1.0",
     featureLevel: FEATURE_LEVEL,
+    upgradedAtMs: 0,
     ...over,
   };
 }
@@ -284,7 +289,7 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
       "code-authors": () => ok([]),
       "judge-roles": () => ok([]),
       "server-users": () => ok({ sessions: 0, slots: [] }),
-      "unlogged-tables": () => ok({ count: 0, first: [], unreadDatabases: 0 }),
+      "unlogged-tables": () => ok({ count: 0, filled: 0, first: [], unreadDatabases: 0 }),
       "before-switchover": (_primaryId, { to }) => ok(to === "m3" ? "the batch run is not over" : null),
       "try-access": () => ok({ kind: "good", version: "15.18" }),
       "describe-host": (id) => ok(hostFactsOf(id === M1 ? fake.existing : err("no PostgreSQL runs there"))),

@@ -106,7 +106,7 @@ export async function startFakeMember(): Promise<FakeMember> {
         clusterFiles: async () => ["/etc/guacamole/guacamole.toml"],
         release: async () => ({ ok: false, error: "there is nothing to release" }),
         stopPooler: nothing,
-        shutdown: { run: async () => ({ kind: "older" }), cancel: nothing },
+        shutdown: { run: async () => ({ kind: "done", text: "PostgreSQL is stopped." }), cancel: nothing },
         examineHost: async () => [],
         readHostFiles: async () => null,
         accessLocally: start,

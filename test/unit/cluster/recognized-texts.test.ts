@@ -30,10 +30,10 @@ test.each([
   [PHASE_LISTING_FILES, "listing the source's files"],
   [EXITS_AT_START_PREFIX, "PostgreSQL ends at each start"],
   [DATA_UNCHANGED_PHRASE, "is kept as it is"],
-])("'%s' is worded as release 0.5.0 writes and recognizes it", (present, released) => {
+])("'%s' is worded as it is stored, and as the previous release recognizes it", (present, released) => {
   expect(present).toBe(released);
 });
 
-test("an accepted loss is worded as release 0.6.0 records it", () => {
+test("an accepted loss is worded as it is stored", () => {
   expect(ACCEPTED_LOSS_TEXT).toBe("an operator accepted the loss of commits that the new primary lacks");
 });

@@ -57,9 +57,16 @@ function settings(upstream: string | null, rule: readonly [number, ...string[]] 
     ...LOCAL,
     upstream: upstream === null ? null : { host: upstream, port: 5432 },
     synchronousStandbyNames: rule === null ? null : { k, names: names.map(standbyName) },
+    memberIds: ["m1", "m2", "m3"].map(id),
   });
 }
 const FOLLOWS_M1 = settings("m1", [1, "m1", "m3"]);
+
+/** The hash depends on the order of the fields, in which `memberIds` comes last. */
+function followsWith(more: Partial<ManagedSettings>): string {
+  const { memberIds, ...others } = JSON.parse(FOLLOWS_M1);
+  return hashSettings({ ...others, ...more, memberIds });
+}
 
 /** How m2 sees its machine. */
 function view(
@@ -72,7 +79,6 @@ function view(
     postgres,
     fenceKnownMs: state.reign?.fence ? 10_000 : null,
     settingsHash: FOLLOWS_M1,
-    takesMembers: false,
     local: LOCAL,
     ...extra,
   });
@@ -655,17 +661,16 @@ describe("a primary that is cut off", () => {
     expect(decide({ leaderlessMs: 1_599, unwitnessedMs: 2_000 })).toBe("serving");
   });
 
-  test("marks its fence once all members know the mark, and takes no setting of a user for one", () => {
+  test("marks its fence, and takes no setting of a user for one", () => {
     const parameters = { default_transaction_read_only: "on" };
     const writable = { ...primarySettings(view(primary(1, []), clusterState(), own)), parameters };
-    const parametersAt = (featureLevel: number, silence: Partial<MemberView>) => {
+    const parametersAt = (silence: Partial<MemberView>) => {
       const hashes = { hashSettings: JSON.stringify, settingsHash: JSON.stringify(writable) };
-      const seen = view(primary(1, []), clusterState({ featureLevel }), { ...own, ...hashes, ...silence });
+      const seen = view(primary(1, []), clusterState(), { ...own, ...hashes, ...silence });
       return settingsIfCutOff(seen, writable).parameters;
     };
-    expect(parametersAt(8, LONG)).toEqual({ ...writable.parameters, "guacamole.cut_off": "on" });
-    expect(parametersAt(8, { leaderlessMs: 1, unwitnessedMs: 1 })).toBe(writable.parameters);
-    expect(parametersAt(7, LONG)).toEqual(writable.parameters);
+    expect(parametersAt(LONG)).toEqual({ ...writable.parameters, "guacamole.cut_off": "on" });
+    expect(parametersAt({ leaderlessMs: 1, unwitnessedMs: 1 })).toBe(writable.parameters);
   });
 
   test("disconnects its clients a second later, when load balancers have heard of it", () => {
@@ -993,7 +998,7 @@ describe("a standby that needs WAL that the primary has removed", () => {
   describe("with an archive", () => {
     const parameters = { restore_command: "cp /archive/%f %p" };
     const spec = { ...clusterState().spec, postgres: { parameters: { cluster: parameters } } };
-    const settingsHash = JSON.stringify({ ...JSON.parse(FOLLOWS_M1), parameters });
+    const settingsHash = followsWith({ parameters });
     const decide = (postgres: PostgresStatus, extra: Partial<MemberView> = {}) =>
       decideMember(view(postgres, clusterState({ spec }), { ...reach(40, 60), settingsHash, ...extra }));
 
@@ -1071,9 +1076,9 @@ describe("changed parameters", () => {
   });
 
   test("that are in the files already change nothing", () => {
-    const same = { ...JSON.parse(FOLLOWS_M1), parameters: { work_mem: "1MB" } };
+    const same = followsWith({ parameters: { work_mem: "1MB" } });
     const plan = decideMember(
-      view(standby(), clusterState({ spec }), { settingsHash: JSON.stringify(same) }),
+      view(standby(), clusterState({ spec }), { settingsHash: same }),
     );
     expect(say(plan)).toBe("streaming");
   });

@@ -84,6 +84,8 @@ test("a primary whose Patroni has ended without a pause answers no load balancer
       state: stateOf({ reign: null }),
       primaryLsn: null,
       isPrimarySeen: false,
+      diskMs: 0,
+      hostMs: 0,
       balancing: { isExcluded: false, tags: {} },
     };
     return HEALTH_CHECKS[path]?.(view, new URLSearchParams(), null).isOk;

@@ -95,9 +95,9 @@ const [OLD, NEW] = [["10.0.0.1"], ["10.0.0.7"]];
 const dialled = { host: "m1", addresses: OLD };
 const unlisted = new Map([[id("m1"), observation("m1", { postgres: primary(1, ["m3"]) })]]);
 
-test.each<[string, Partial<MemberView>, readonly string[] | undefined]>([
+test.each<[string, Partial<MemberView>, readonly string[]]>([
   ["a stream that works keeps its address", { dialled }, OLD],
-  ["a stream that an earlier release began gets the address", { dialled: { host: "m1" } }, NEW],
+  ["a stream that began by name gets the address", { dialled: { host: "m1" } }, NEW],
   [
     "a standby without a stream takes the new address",
     { dialled, postgres: standby({ walReceiver: null }) },
@@ -105,7 +105,6 @@ test.each<[string, Partial<MemberView>, readonly string[] | undefined]>([
   ],
   ["a stream that the primary does not list is moved", { dialled, observations: unlisted }, NEW],
   ["another upstream's address is not carried over", { dialled: { ...dialled, host: "m3" } }, NEW],
-  ["an earlier supervisor gets no address", { postgres: standby({ walReceiver: null }) }, undefined],
 ])("%s", (_title, seen, addresses) => {
   const view = memberView({ knownAddresses: new Map([["m1", NEW]]), observations: new Map(), ...seen });
   expect<unknown>(followingSettings(view, id("m1")).upstream?.addresses).toEqual(addresses);

@@ -397,11 +397,8 @@ describe("a session", () => {
     expect([await look(first, otherMember()), await look(other)]).toEqual(["401 session-ended", "200"]);
   });
 
-  test.each([
-    ["without a majority", () => void Object.assign(fake, { answer: NO_MAJORITY })],
-    ["below feature level 6", () => change({ featureLevel: 5 })],
-  ])("begins %s, is signed out on this member, and is in its audit trail", async (_name, arrange) => {
-    arrange();
+  test("begins without a majority, is signed out on this member, and is in its audit trail", async () => {
+    Object.assign(fake, { answer: NO_MAJORITY });
     const session = await renew(await made<SessionDocument>(redeem(await newCode(null))));
     expect(await signOut(session)).toEqual({ isKnownToAll: false });
     const { records } = await made<AuditPageDocument>(ask("GET /v1/audit", ADMIN), 200);

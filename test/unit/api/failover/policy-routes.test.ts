@@ -48,14 +48,13 @@ describe("PATCH /v1/topology", () => {
     expect(await times({ timing: { leaseMs: 2_000 } })).toEqual([60_000, 2_000, true]);
   });
 
-  test("says when the lease ends before the patience, and refuses the patience during an upgrade", async () => {
+  test("says when the lease ends before the patience", async () => {
     const timing = { suspectMs: 10_000, isPatient: true, leaseMs: 4_000 };
     const change = { durability: { mode: "async" }, timing };
     const changed = await ask(living(), "PATCH", "/v1/topology", change);
     expect((await read<TopologyDocument>(changed)).notice).toContain(
       wording("lease-ms-stops-primary-sooner", "4 s"),
     );
-    expect((await ask(living({ featureLevel: 6 }), "PATCH", "/v1/topology", change)).status).toBe(409);
   });
 
   test("says when one lost standby stops all writes", async () => {
@@ -162,10 +161,9 @@ describe("PATCH /v1/topology", () => {
     expect(fake.state?.spec.replication).toBeUndefined();
   });
 
-  test("keeps standbys warm from feature level 8 on, and stores nothing while that is off", async () => {
+  test("keeps standbys warm, and stores nothing while that is off", async () => {
     const set = (on: ReturnType<typeof living>, change: object) => ask(on, "PATCH", "/v1/topology", change);
-    expect((await set(living({ featureLevel: 7 }), { warmStandbys: true })).status).toBe(409);
-    const fake = living({ featureLevel: 8 });
+    const fake = living();
     await set(fake, { warmStandbys: true });
     expect(await read(await set(fake, { cloneRateMax: null }))).toMatchObject({ warmStandbys: true });
     await set(fake, { warmStandbys: false });

@@ -5,7 +5,6 @@ import type {
   ClusterDocument,
   ScheduledSwitchoverDocument,
 } from "../../../../src/api/status/cluster-documents.ts";
-import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { DEFAULT_TAGS } from "../../../../src/cluster/member.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import {
@@ -184,9 +183,8 @@ test("a time is read with its zone, to the millisecond, and never guessed", () =
 
 describe("a preferred zone", () => {
   const inZone = (zone: string) => ({ tags: { ...DEFAULT_TAGS, zone } });
-  const zoned = (featureLevel = FEATURE_LEVEL) =>
+  const zoned = () =>
     living({
-      featureLevel,
       reign: reignOf({ lineage: { timeline: PRIMARY.timeline, ancestors: [] } }),
       members: [
         memberOf(M1, "m1", inZone("b")),
@@ -201,14 +199,13 @@ describe("a preferred zone", () => {
       await read<ClusterDocument>(ask(fake, "GET", undefined, VIEWER, undefined, "/v1/cluster"))
     ).warnings.filter(({ code }) => code.includes("zone"));
 
-  test("is set and removed with its return, and needs a member there and feature level 6", async () => {
+  test("is set and removed with its return, and needs a member there", async () => {
     const fake = zoned();
     expect(await detailOf(set(fake, { returnAfterMs: 5_000 }))).toContain(wording("no-preferred-zone"));
     expect(await detailOf(set(fake, { preferredZone: "c" }))).toContain(
       wording("no-member-with-postgresql-is-in-zone", `c${wording("only-in", "a, b")}`),
     );
     expect((await set(fake, { preferredZone: "a b" })).status).toBe(422);
-    expect((await set(zoned(5), { preferredZone: "a" })).status).toBe(409);
     await set(fake, { preferredZone: "b", returnAfterMs: 5_000 });
     await set(fake, { preferredZone: "a" });
     expect(fake.state?.spec.placement).toEqual({ preferredZone: "a", returnAfterMs: 5_000 });

@@ -66,7 +66,6 @@ describe("DELETE /v1/members/{name}", () => {
     expect(await read<ProblemDocument>(await ask(living(), "DELETE", "/v1/members/m1"))).toMatchObject({
       status: 409,
       code: "member-is-primary",
-      // At this feature level the refusal is stored, in the words of release 0.2.0.
       hint: verbatim("Make another member primary first, with 'guacamole switchover'."),
     });
   });

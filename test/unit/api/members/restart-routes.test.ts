@@ -107,17 +107,15 @@ describe("POST /v1/restart", () => {
     expect(await codeOf(fake, "/restart", { members: ["m2"] })).toEqual([409, "operation-running"]);
   });
 
-  test("is refused during a stop below feature level 7 too, with the holder, and nothing is proposed", async () => {
-    const fake = living([], { featureLevel: 6 });
+  test("is refused during a stop, with the holder", async () => {
+    const fake = living([]);
     const change = { kind: "stop-member", memberId: M3, operationId: "op-stop" } as const;
     fake.state = apply(fake.state, { id: "op-stop", atMs: 0, by: "ann", change }).state;
-    const proposed = fake.commands.length;
     expect((await ask(fake, "/restart", { members: ["m2"], allowStall: true })).body).toMatchObject({
       code: "operation-running",
       detail: recorded("nothing-was-changed-stop"),
       hint: expect.stringContaining(wording("guacamole-member-start-member-ends").replace("MEMBER", "m3")),
     });
-    expect(fake.commands.length).toBe(proposed);
   });
 
   test("is refused with onlyIfPending if no restart is pending", async () => {

@@ -33,7 +33,6 @@ async function problem(fake: Fake, path: string, body: unknown = {}, token = OPE
   return [answer.status, (await read<ProblemDocument>(answer)).code];
 }
 
-/** As from feature level 5 on, under names of their own. */
 const standbysOf = (...names: readonly string[]) =>
   PRIMARY.standbys.filter(({ name }) => names.some((each) => name === `guacamole:${each}`));
 

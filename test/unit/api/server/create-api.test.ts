@@ -821,7 +821,11 @@ test("a member that is still starting knows no tokens yet, and calls none of the
 
 test("F10: the API shows the leader's reason in the same words", async () => {
   const fake = createFake();
-  const leading = { reason: "waiting-for-pledges", text: "Too few standbys have promised. (missing: m3)" };
+  const leading = {
+    heldMs: 5_000,
+    reason: "waiting-for-pledges",
+    text: "Too few standbys have promised. (missing: m3)",
+  };
   fake.local = statusOf(M1, PRIMARY, { leading });
   const response = await ask(fake, "/v1/cluster", { token: null, origin: "local" });
   const { decision } = (await response.json()) as ClusterDocument;

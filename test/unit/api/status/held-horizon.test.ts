@@ -23,7 +23,7 @@ const SESSION: HorizonHolder = {
   role: "report",
   xid: "700",
 };
-const SLOT: HorizonHolder = { kind: "slot", name: "etl", database: null, xid: "700" };
+const SLOT: HorizonHolder = { kind: "slot", name: "etl", database: null, role: null, xid: "700" };
 const FEEDBACK: HorizonHolder = { ...SLOT, kind: "standby", name: standbyNameOf(stateOf(), M2) };
 
 /** After looks that are half an hour apart. */
@@ -86,7 +86,7 @@ test("the warning names the holder, also behind a member's feedback", () => {
   );
 });
 
-test("a standby of an older release, or one whose holders are younger, is named itself", () => {
+test("a standby that reports no holder, or one whose holders are younger, is named itself", () => {
   const younger = { obstacles: { holder: { ...SESSION, xid: "900" } } };
   for (const m2 of [{}, younger])
     expect(told(held(FEEDBACK), m2)).toEqual(one(regex`${wording("standby-has-asked", "m2")}`));

@@ -3,7 +3,7 @@ import type { HostDocument } from "../../../../src/api/status/host-documents.ts"
 import { err, ok } from "../../../../src/base/result.ts";
 import { renderHosts } from "../../../../src/cli/members/member-commands.ts";
 import { wording } from "../../../support/wording/wording.ts";
-import { createFake, type Fake, M1, M2, M3, read, request, VIEWER } from "../fixture.ts";
+import { createFake, type Fake, M1, M2, read, request, VIEWER } from "../fixture.ts";
 
 const DISK = {
   path: "/pg",
@@ -20,7 +20,7 @@ test("each host has its own disks and links, or the reason why it has none", asy
   const fake = createFake();
   fake.hosts["survey-host"] = (id) => {
     if (id === M1) return ok({ disks: [DISK], heardIds: [M2] });
-    return err(id === M2 ? "no member answers 'survey-host'" : `${M3} did not answer 'survey-host' in time`);
+    return err(`${id} did not answer 'survey-host' in time`);
   };
   const hosts = await hostsOf(fake);
   const silence = "m3 did not answer 'survey-host' in time";
@@ -30,7 +30,7 @@ test("each host has its own disks and links, or the reason why it has none", asy
   ];
   expect(hosts).toEqual([
     { member: "m1", problem: null, disks: [{ ...DISK, places: ["data", "wal"] }], links },
-    { member: "m2", problem: expect.stringContaining(wording("release-before")), disks: [], links: [] },
+    { member: "m2", problem: expect.stringContaining("m2 did not answer"), disks: [], links: [] },
     {
       member: "m3",
       problem: expect.stringContaining(wording("not-answer", "m1", silence)),

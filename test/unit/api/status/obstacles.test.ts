@@ -126,7 +126,7 @@ test("values of ALTER SYSTEM that differ are advised of, and only plain ones are
     "'guacamole config set work_mem=9MB archive_command=VALUE app.tenant=VALUE --declare'",
   );
   expect(adviceOnAlterSystem(seeing({ altered }, { altered }))).toEqual([]);
-  // A member of an older release does not tell.
+  // The other member has not reported its values.
   expect(adviceOnAlterSystem(seeing({ altered }))).toEqual([]);
 });
 
@@ -164,7 +164,7 @@ function ages(transaction: number, multixact = 0, holderAge = transaction): Tran
   return {
     transaction: { database: "orders", age: transaction },
     multixact: { database: "queue", age: multixact },
-    holder: { kind: "prepared", name: "it's", database: "orders", age: holderAge },
+    holder: { kind: "prepared", name: "it's", database: "orders", role: null, xid: "7", age: holderAge },
     changedRows: 0,
     holdingSlots: [],
   };

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { wording } from "../../../support/wording/wording.ts";
-import { applyCommands, stateOf } from "../../api/fixture.ts";
+import { applyCommands } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 const CODE = `#code=gcm_link.m1.${"s".repeat(32)}`;
@@ -47,22 +47,4 @@ test("--sign-out-all ends all sessions, and takes no option of a link", async ()
   const { code, out } = await member.guacamole(["console", "--sign-out-all"]);
   expect([code, out]).toEqual([0, wording("all-sessions-and-links")]);
   expect(member.fake.state?.signOutAllCount).toBe(1);
-});
-
-test("--sign-out-all is refused during an upgrade", async () => {
-  member.fake.state = stateOf({ featureLevel: 5 });
-  const { code, out } = await member.guacamole(["console", "--sign-out-all"]);
-  expect([code, out, member.fake.commands]).toEqual([3, "", []]);
-});
-
-test("a member of an earlier release is named as the cause", async () => {
-  const unix = `${member.socketPath}.old`;
-  const problem = { status: 404, code: "path-unknown", detail: "There is nothing at this path." };
-  const older = Bun.serve({ unix, fetch: () => Response.json(problem, { status: 404 }) });
-  try {
-    const { code, err } = await member.guacamole(["console", "--socket", unix]);
-    expect([code, err.includes(wording("this-member-release"))]).toEqual([3, true]);
-  } finally {
-    await older.stop(true);
-  }
 });

@@ -153,7 +153,7 @@ describe("while a failover is held, --accept-loss is printed only where it works
     const members = [memberOf(M1, "m1"), memberOf(M2, "m2", m2), memberOf(M3, "m3")];
     fake.state = stateOf({ members, reign: reignOf({ fence }) });
     fake.observations.delete(M3);
-    fake.local = statusOf(M1, PRIMARY, { leading: { reason, text: "It waits." } });
+    fake.local = statusOf(M1, PRIMARY, { leading: { reason, text: "It waits.", heldMs: 5_000 } });
     const commands = [["status"], ["explain"], ["failover"], ["failover", "--accept-loss"]];
     const printed: string[] = [];
     for (const command of commands) {

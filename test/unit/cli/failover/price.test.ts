@@ -130,15 +130,11 @@ test("a failover of a primary that is down asks neither a person nor a server", 
   expect([looks, member.fake.commands]).toMatchObject([0, [{ change: { kind: "fence" } }]]);
 });
 
-test("a dry run is refused like the change, runs no hook, and reaches no member that would ignore it", async () => {
+test("a dry run is refused like the change, and runs no hook", async () => {
   const { fake } = member;
   expect((await member.guacamole(["member", "remove", "m1", "--dry-run"])).code).toBe(3);
   report({ hooks: { guardsSwitchover: true, last: null } });
   expect((await member.guacamole(["switchover", "m3", "--dry-run"])).code).toBe(0);
-  fake.state = stateOf({ featureLevel: 5 });
-  expect((await member.guacamole(["switchover", "--dry-run"])).err).toContain(
-    wording("cluster-may-have-members"),
-  );
   expect(fake.commands).toEqual([]);
 });
 
@@ -150,12 +146,6 @@ test("facts that are missing are called unknown, and hold no change up", async (
   const answer = await request(fake, "POST", "/v1/switchover", {});
   expect(answer.status).toBe(202);
   expect((await read<OperationDocument>(answer)).price?.losses).toHaveLength(2);
-});
-
-test("a primary of an older release does not say which tables have rows, so all count", async () => {
-  const { filled: _filled, ...older } = CARTS;
-  member.fake.hosts["unlogged-tables"] = () => ok(older);
-  expect((await price("")).emptied?.count).toBe(2);
 });
 
 test("slots are lost where the next primary lacks them", async () => {
@@ -176,15 +166,6 @@ test("slots are lost where the next primary lacks them", async () => {
   expect((await member.guacamole(["explain"])).out).toContain(
     wording("copy-everything-anew", wording("slot-lost-on", "warehouse", "m3")),
   );
-});
-
-test("explain names the losses that a member of an older release tells", async () => {
-  const { price: _price, ...older } = await read<ExplanationDocument>(
-    await request(member.fake, "GET", "/v1/explain"),
-  );
-  const said = renderExplanation({ ...older, consumersLost: [{ member: "m3", slots: ["warehouse"] }] });
-  expect(said).toContain(wording("empties-these-unlogged-tables", "shop.public.carts"));
-  expect(said).toContain(wording("slot-lost-on", "warehouse", "m3"));
 });
 
 test("the pause has its basis", async () => {
@@ -242,14 +223,10 @@ test("a window, a return and a zone that leads to one tell today's price", async
   expect(await said("member set m1 --zone b")).toContain(wording("it-for-as-long", "waits"));
 });
 
-test.each([
-  [7, wording("it-for-as-long", "fails")],
-  [6, wording("it-may-go")],
-])("a window that cannot restart in place promises no wait, at level %d", async (featureLevel, words) => {
-  member.fake.state = stateOf({ ...member.fake.state, featureLevel });
-  report({ mayStartAlone: true }, { featureLevel });
+test("a window that cannot restart in place fails rather than lose rows", async () => {
+  report({ mayStartAlone: true });
   const window = ["maintenance", "window", "set", "--schedule", "0 3 * * sun", "--duration", "2h"];
-  expect((await member.guacamole(window)).err).toContain(words);
+  expect((await member.guacamole(window)).err).toContain(wording("it-for-as-long", "fails"));
 });
 
 test("a change is committed while its look still runs", async () => {

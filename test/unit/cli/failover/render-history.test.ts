@@ -17,7 +17,9 @@ const FAILOVER: FailoverDocument = {
   reason: "postmaster-died",
   reasonText: "The primary's postmaster is gone.",
   evidence: ["the supervisor of m1 says that its PostgreSQL is stopped"],
+  basis: null,
   detectionMs: 10,
+  pauseMs: 100,
   phases: [
     { phase: "revoked", afterMs: 20 },
     { phase: "promoted", afterMs: 60 },

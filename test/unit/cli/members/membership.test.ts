@@ -36,12 +36,10 @@ describe("member list", () => {
     expect(out).not.toContain(wording("its-supervisor-runs-release-member"));
   });
 
-  test("shows each server's version, connections and size, and 'unknown' for an older release", async () => {
+  test("shows each server's version, connections and size, and 'unknown' if it does not answer", async () => {
     member.fake.local = statusOf(M1, { ...PRIMARY, version: "17.5" });
     member.fake.hosts["read-usage"] = (id) =>
-      id === M1
-        ? ok({ connections: 12, maxConnections: 100, sizeBytes: 2 ** 30 })
-        : err("no member answers 'read-usage'");
+      id === M1 ? ok({ connections: 12, maxConnections: 100, sizeBytes: 2 ** 30 }) : err("it is away");
     const { out } = await member.guacamole(["member", "list"]);
     expect(out).toMatch(/^m1 +17\.5 +- +12 of 100 +1\.0 GB$/m);
     expect(out).toMatch(/^m2 +unknown +0 s +unknown +unknown$/m);

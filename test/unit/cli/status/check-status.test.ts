@@ -1,7 +1,6 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
 import type { Epoch } from "../../../../src/base/ids.ts";
-import { checkStatus } from "../../../../src/cli/status/cluster-commands.ts";
 import type { FailoverRecord } from "../../../../src/cluster/state.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import {
@@ -72,9 +71,7 @@ test("a cluster of one member is not expected to fail over", async () => {
   expect(await codes()).toEqual([]);
 });
 
-test("a refusal, and the answer of a release that lists fewer warnings, are unknown", async () => {
-  const { recentFailover: _, ...older } = await document();
-  expect((await checkStatus(async () => older)).severity).toBe("unknown");
+test("a refusal is unknown", async () => {
   member.fake.state = null;
   await expectCheck(3, "UNKNOWN");
 });

@@ -119,11 +119,10 @@ describe("an accepted loss", () => {
     expect(refusal(STATE, { ...taking, memberId: id("m1") }, "ann")).toBe("member-unsuitable");
   });
 
-  test("may name the primary of a fenced epoch, from feature level 10 on", () => {
+  test("may name the primary of a fenced epoch", () => {
     const [fenced, ofPrimary] = [accepted(STATE, taking, "ann"), { ...taking, memberId: id("m1") }];
-    expect(accepted({ ...fenced, featureLevel: 10 }, ofPrimary).acceptedLoss?.memberId).toBe(id("m1"));
-    expect(refusal({ ...fenced, featureLevel: 9 }, ofPrimary)).toBe("member-unsuitable");
-    expect(refusal({ ...STATE, featureLevel: 10 }, ofPrimary)).toBe("member-unsuitable");
+    expect(accepted(fenced, ofPrimary).acceptedLoss?.memberId).toBe(id("m1"));
+    expect(refusal(STATE, ofPrimary)).toBe("member-unsuitable");
   });
 
   test("is used up by the appointment", () => {

@@ -70,7 +70,7 @@ describe("a server's own data", () => {
       STANDBY,
       { ...LATER, ...ANOTHER, isBackup: true },
     ],
-    ["with the marker of an older release", NOTED, { ...SAME, marker: { clusterId: CLUSTER_ID } }],
+    ["with a marker without an id", NOTED, { ...SAME, marker: { clusterId: CLUSTER_ID } }],
     ["with its last commit", WITH_TAIL, { ...SAME, tails: [{ lsn: lsn(112), hash: "our last" }] }],
     ["whose last commit is in no file any more", WITH_TAIL, { ...SAME, ...at(3, 130), tails: [] }],
     ["of which nothing is noted", null, SAME],

@@ -3,7 +3,6 @@ import { expect, test } from "bun:test";
 import type { ClusterId, LogIndex } from "../../../../src/base/ids.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
-import { isUnderstoodByAll } from "../../../../src/cluster/feature-level.ts";
 import {
   decideOnReplacementNotice,
   type LocalClusterKnowledge,
@@ -48,13 +47,11 @@ function fromBackup(state: ClusterState, former: RecoveryRequest["former"] = {})
 
 const claims = ({ formerClusters = [] }: ClusterState) => formerClusters.map(({ claim }) => claim);
 
-test("a recovery remembers the cluster that it leaves, at feature level 7", () => {
-  const state = recovered({ ...OLD, featureLevel: 6 }, { former: { logIndex: 40 as LogIndex } });
-  expect(state.featureLevel).toBe(7);
+test("a recovery remembers the cluster that it leaves", () => {
+  const state = recovered(OLD, { former: { logIndex: 40 as LogIndex } });
   expect(state.formerClusters).toMatchObject([
     { clusterId: OLD.clusterId, claim: "presumed", survivorId: id("m2"), logIndex: 40, recoveredAtMs: AT_MS },
   ]);
-  expect(isUnderstoodByAll({ featureLevel: 6 }, { kind: "confirm-recovery" })).toBe(false);
 });
 
 test("a cluster from a backup claims nothing, not even what the backup did, until it is confirmed", () => {

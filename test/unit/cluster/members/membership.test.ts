@@ -40,7 +40,6 @@ test("a member that is lost while it is cloned can be removed: its clone never e
     "reinitialize failed",
     "remove running",
   ]);
-  expect(refused(accepted({ ...BOTH, featureLevel: 4 }, clone), remove("m3"))).toBe("operation-running");
 });
 
 test("a member's new addresses are stored, and the rest of it stays", () => {
@@ -53,8 +52,6 @@ test("a member's new addresses are stored, and the rest of it stays", () => {
   const moved = accepted(BOTH, { kind: "move-member", memberId: id("m3"), addresses });
   expect(memberById(moved, id("m3"))).toEqual({ ...before, ...addresses } as Member);
   expect(refused(BOTH, { kind: "move-member", memberId: id("m9"), addresses })).toBe("member-unknown");
-  const old = { ...BOTH, featureLevel: 4 };
-  expect(refused(old, { kind: "move-member", memberId: id("m3"), addresses })).toBe("feature-level-low");
 });
 
 test("how much of the log a member had never gets less", () => {
@@ -66,17 +63,15 @@ test("how much of the log a member had never gets less", () => {
   const noted = accepted(BOTH, note(40), note(30));
   expect(memberById(noted, id("m3"))).toMatchObject({ logIndex: 40, logNotedAtMs: 5_000 });
   expect(refused(BOTH, { ...note(1), memberId: id("m9") } as Change)).toBe("member-unknown");
-  expect(refused({ ...BOTH, featureLevel: 4 }, note(40))).toBe("feature-level-low");
 });
 
-test("from level 7 one entry notes several members", () => {
+test("one entry notes several members", () => {
   const data = { dataId: "own", position: { epoch: 1, timeline: 1, lsn: 9 } } as RecordedData;
   const others = [{ memberId: id("m2"), index: 41 as LogIndex, data }];
   const note: Change = { kind: "note-log", memberId: id("m3"), index: 40 as LogIndex, others };
-  const noted = accepted({ ...BOTH, featureLevel: 7 }, note);
+  const noted = accepted(BOTH, note);
   expect(memberById(noted, id("m3"))).toMatchObject({ logIndex: 40, logNotedAtMs: 5_000 });
   expect(memberById(noted, id("m2"))).toMatchObject({ logIndex: 41, logNotedAtMs: 5_000, noted: data });
-  expect(refused({ ...BOTH, featureLevel: 6 }, note)).toBe("feature-level-low");
 });
 
 describe("removing a member", () => {
@@ -209,7 +204,6 @@ describe("replacing a member", () => {
     expect(tagsOf(tagged, { apiAddress: member("m3").apiAddress })).toEqual({ ...tags, zone: "a" });
     const own = { failoverPriority: 9, zone: "b" };
     expect(tagsOf(tagged, { tags: { ...fresh.tags, ...own } })).toEqual({ ...tags, ...own });
-    expect(tagsOf({ ...tagged, featureLevel: 5 }, {})).toEqual(fresh.tags);
   });
 
   // Two walreceivers of one name would both be counted: a commit could be acknowledged by nobody who pledges.

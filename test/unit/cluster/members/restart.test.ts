@@ -101,14 +101,6 @@ describe("a planned restart", () => {
     ]);
   });
 
-  test("kept the member in progress from being removed at feature level 5, and every member at level 4", () => {
-    const plan = { ...PLAN, targets: PLAN.targets.toReversed() };
-    const remove = { kind: "remove-member", memberId: id("m2"), operationId: "op2" } as const;
-    const plannedAt = (featureLevel: number) => accepted(clusterState({ featureLevel }), plan);
-    expect(refusal(accepted(plannedAt(5), BEGIN), remove)).toBe("operation-running");
-    expect(refusal(plannedAt(4), remove)).toBe("operation-running");
-  });
-
   test("is the only operation that can be controlled", () => {
     const other = accepted(STATE, { kind: "reinitialize-member", memberId: id("m3"), operationId: "op1" });
     expect(refusal(other, steer("pause"))).toBe("not-steerable");

@@ -76,7 +76,6 @@ describe("a member that an operator stops", () => {
   test("is refused for members that cannot be stopped, and during other operations except a clone, which it ends", () => {
     expect(refusal(HEALTHY, stop("m9"))).toBe("member-unknown");
     expect(refusal(clusterState({ reign: null }), stop("m2"))).toBe("not-initialized");
-    expect(refusal(clusterState({ featureLevel: 4 }), stop("m2"))).toBe("feature-level-low");
     const others = [member("m1"), member("m2", { kind: "witness" }), member("m3", { isLeaving: true })];
     const mixed = clusterState({ members: others });
     expect(refusal(mixed, stop("m2"))).toBe("member-unsuitable");
@@ -87,7 +86,6 @@ describe("a member that an operator stops", () => {
       "failed",
       "running",
     ]);
-    expect(refusal({ ...cloning, featureLevel: 5 }, stop("m2"))).toBe("operation-running");
     const stopped = accepted(HEALTHY, stop("m2"));
     expect(refusal(stopped, reinitialize)).toBe("member-stopped");
     const to = { kind: "begin-switchover", targetId: id("m2"), operationId: "s", epoch: epoch(1) } as const;

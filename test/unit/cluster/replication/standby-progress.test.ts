@@ -11,6 +11,7 @@ walTimes.record(lsn(1_000), clusterView(clusterState(), {}).nowMs - 5_000);
 /** The standby was at 100 when it looked, and the primary at 1,000, half a second ago. */
 function lag(ageMs: number, told: Partial<StandbyConnection> = {}, own: Partial<StandbyStatus> = {}) {
   const sender = {
+    pid: 1,
     name: "guacamole:m2",
     state: "streaming",
     syncState: "quorum",

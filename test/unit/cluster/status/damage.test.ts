@@ -5,7 +5,7 @@ import type { Change } from "../../../../src/cluster/command.ts";
 import { UPGRADED_DATA_ID_PREFIX } from "../../../../src/cluster/member.ts";
 import { isUnconfirmed } from "../../../../src/cluster/monitoring/apply-unconfirmed.ts";
 import { damageToRecord } from "../../../../src/cluster/status/damage.ts";
-import { clusterState, id, member } from "../../../support/situation.ts";
+import { clusterState, member } from "../../../support/situation.ts";
 
 class Story {
   state = clusterState();
@@ -62,10 +62,4 @@ test("a confirmation covers the failures before it, and none after it", () => {
   // The clock of the confirming member is behind.
   story.confirm(290);
   expect([story.look(300), story.warns]).toEqual([false, false]);
-});
-
-test("nothing is recorded while a member of 0.5.0 may have to apply it", () => {
-  const story = new Story();
-  story.state = clusterState({ featureLevel: 7 });
-  expect(story.commit({ kind: "note-damage", memberId: id("m2"), damage: null })).toBe("feature-level-low");
 });

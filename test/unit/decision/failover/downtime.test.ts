@@ -24,14 +24,10 @@ test("a crash counts from when the primary's member noticed it, however late the
   expect(paused("postmaster-died", 10, { silentMs: 10, more: { downMs: 60_000 } })).toBe(60_010);
 });
 
-test("a member of an older release leaves it at the leader's judgement", () => {
-  expect(paused("postmaster-died", 10, { more: { featureLevel: 5 } })).toBe(10);
-});
-
 test("the beginning is unknown if the leader or the primary's member has started since", () => {
   const lost = { kind: "lost", reason: "member-lost", detectionMs: 1_000, evidence: [] } as const;
   expect(downtimeSoFarMs(clusterView(STATE, {}), reign(), lost)).toBeNull();
-  expect(paused("postmaster-died", 10, { more: { featureLevel: 6 } })).toBeNull();
+  expect(paused("postmaster-died", 10, {})).toBeNull();
 });
 
 test("silence includes the election of this leader; of a longer time without one nothing is known", () => {

@@ -112,7 +112,7 @@ describe("a member's data", () => {
     expect(doubt(bare, noting({}, { members: [member("m3", { noted: NOTE })] }))).toBeNull();
   });
 
-  test("of an older release, without an id, is judged by its position alone", () => {
+  test("without an id is judged by its position alone", () => {
     const older = (position: number): Seen => ({ postgres: pledgedStandby(position), promises: {} });
     expect(doubt(older(90))).toBeNull();
     expect(doubt(older(80))).toContain(wording("it-lacks-wal"));
@@ -218,10 +218,10 @@ describe("the leader's note", () => {
     expect(note(noting(lately), streaming(100, "new"))).toEqual({ dataId: "new", position: at(100) });
   });
 
-  test("takes the others along from level 7, but none that is away", () => {
+  test("takes the others along, but none that is away", () => {
     const group = { selfId: id("m2"), raft: { config } };
-    const change = (featureLevel: number, silentMs: number) => {
-      const state = noting(lately, { featureLevel });
+    const change = (silentMs: number) => {
+      const state = noting(lately);
       const more = { logIndex: 7 as LogIndex };
       const seen = { m2: { ...streaming(99), more }, m3: { ...streaming(100), more, silentMs } };
       const decision = decideMembership(clusterView(state, seen), {
@@ -231,22 +231,19 @@ describe("the leader's note", () => {
       return decision?.kind === "propose" ? decision.change : null;
     };
     const others = [{ memberId: id("m3"), index: 7, data: { dataId: "own", position: at(100) } }];
-    expect(change(7, 0)).toMatchObject({ memberId: id("m2"), others });
-    for (const alone of [change(6, 0), change(7, 3_000)]) {
-      expect(alone).toMatchObject({ memberId: id("m2") });
-      expect(alone).not.toHaveProperty("others");
-    }
+    expect(change(0)).toMatchObject({ memberId: id("m2"), others });
+    expect(change(3_000)).toMatchObject({ memberId: id("m2") });
+    expect(change(3_000)).not.toHaveProperty("others");
   });
 
   test("names the end of a whole record, which a crash does not take back", () => {
     expect(note(noting(), streaming(8_192))).toEqual({ dataId: "own", position: at(95) });
   });
 
-  test("says nothing of unknown data, and nothing below level 6", () => {
+  test("says nothing of unknown data", () => {
     const old = { logNotedAtMs: NOW_MS - 600_000 };
     expect(note(noting(old), pledged(60))).toBe("log");
     expect(note(noting(old), pledged(100, { dataId: "another" }))).toBe("log");
-    expect(note(noting(old, { featureLevel: 5 }), streaming(100))).toBe("log");
   });
 });
 

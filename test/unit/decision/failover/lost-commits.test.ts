@@ -209,10 +209,6 @@ describe("a member is rewound", () => {
     ["with async", applied(leased, fence(1), ...short)],
     ["after an accepted loss", applied(START, consent, ...short)],
     [
-      "below feature level 9",
-      applied({ ...START, featureLevel: 8 }, fence(1), appoint(1, 500), promoted(2, 200)),
-    ],
-    [
       "if a successor with more WAL was lost before its promotion",
       applied(START, fence(1), appoint(1, 500), fence(2), appoint(2, 200), promoted(3, 200)),
     ],
@@ -254,11 +250,10 @@ describe("the old primary's pledge is recorded", () => {
     expect(isRecorded(START, { ...copy("m1", 0), postgres })).toBe(true);
   });
 
-  test("but not if it is away, was found to lack WAL, or never wrote, or if a member would not understand it", () => {
+  test("but not if it is away, was found to lack WAL, or never wrote", () => {
     expect(isRecorded(START, null)).toBe(false);
     expect(isRecorded(START, copy("m1", 80))).toBe(false);
     expect(isRecorded({ ...START, reign: reign({ lineage: null }) }, copy("m1", 100))).toBe(false);
-    expect(isRecorded({ ...START, featureLevel: 8 }, copy("m1", 100))).toBe(false);
   });
 });
 

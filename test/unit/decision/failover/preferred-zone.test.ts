@@ -3,7 +3,6 @@ import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import { type ImpactFacts, NO_IMPACT_FACTS } from "../../../../src/cluster/failover/impact-facts.ts";
 import { failbackDelayedUntilMs, withFailback } from "../../../../src/cluster/failover/placement.ts";
-import { isUnderstoodByAll } from "../../../../src/cluster/feature-level.ts";
 import { DEFAULT_TAGS, type MemberTags } from "../../../../src/cluster/member.ts";
 import type { SharedLimitValues } from "../../../../src/cluster/observation.ts";
 import { STANDBY_LIMITS } from "../../../../src/cluster/parameters/parameter-rules.ts";
@@ -119,7 +118,7 @@ test("a planned handover goes to the zone if it can", () => {
 });
 
 describe("the return", () => {
-  const FREE = { unlogged: { count: 0, first: [], unreadDatabases: 0 }, users: {} };
+  const FREE = { unlogged: { count: 0, filled: 0, first: [], unreadDatabases: 0 }, users: {} };
   const looked = (facts: ImpactFacts, agoMs = 0) => [{ key: "return 1", atMs: NOW_MS - agoMs, facts }];
   /** The leader saw `before` so long ago, and sees `now`. */
   function look(
@@ -175,7 +174,10 @@ describe("the return", () => {
     expect(priced([], AFTER_MS - 1)).toEqual(["steady", undefined, null]);
     expect(priced([])).toEqual(["steady", undefined, "return 1"]);
     expect(priced(looked(FREE, 10_000))).toEqual(["steady", undefined, "return 1"]);
-    const carts = { ...FREE, unlogged: { count: 1, first: ["shop.public.carts"], unreadDatabases: 0 } };
+    const carts = {
+      ...FREE,
+      unlogged: { count: 1, filled: 1, first: ["shop.public.carts"], unreadDatabases: 0 },
+    };
     const named = expect.stringContaining("shop.public.carts");
     expect(priced(looked(carts, IMPACT_RECHECK_MS - 1))).toEqual(["steady", named, null]);
     expect(priced(looked(carts, IMPACT_RECHECK_MS))).toEqual(["steady", named, "return 1"]);
@@ -208,17 +210,12 @@ describe("the return", () => {
     expect(said(within(600_000))).toBe("to m3");
   });
 
-  test("is a scheduled switchover, planned once, and needs feature level 6", () => {
+  test("is a scheduled switchover, and is planned once", () => {
     const { state, change } = planned();
     expect(state.scheduledSwitchover).toMatchObject({ targetId: id("m3"), by: "preferred zone" });
     expect(applied({ ...state, scheduledSwitchover: null }, change).outcome).toMatchObject({
       code: "stale-operation",
     });
-    const setting: Change = { kind: "change-spec", generation: state.generation, spec: SPEC };
-    expect([change, setting].map((each) => isUnderstoodByAll({ featureLevel: 5 }, each))).toEqual([
-      false,
-      false,
-    ]);
   });
 
   test("is called off and forgotten by another placement", () => {

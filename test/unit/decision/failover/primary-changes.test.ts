@@ -76,7 +76,7 @@ test("a failover is reported once its primary accepts writes, with the possible 
   expect(told).toEndWith("succeeded (member-lost; a little)");
 });
 
-test("operations of older members without this information are not reported", () => {
+test("operations that were stored without this information are not reported", () => {
   const { handsOver: _unsaid, ...older } = SWITCHOVER;
   expect(
     said([older, { ...SWITCHOVER, kind: "reinitialize", handsOver: undefined } as unknown as Operation]),

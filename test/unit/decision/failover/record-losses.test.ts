@@ -75,10 +75,9 @@ test("the slots are not known to a leader that did not see the last primary", ()
   expect(recorded(after([record(1), record(2)]))?.slots).toBeNull();
 });
 
-test("the look comes after the first commit, soon or never, and needs feature level 7", () => {
+test("the look comes after the first commit, soon or never", () => {
   const none = { priceLooks: [] };
   expect(dueLossCheckId(after([record(1)], none))).toBe("history 2");
   expect(dueLossCheckId(after([record(1, false)], none))).toBeNull();
   expect(dueLossCheckId(after([record(1)], { ...none, nowWallMs: NOW_MS + 60_000 }))).toBeNull();
-  expect(dueLossCheckId(after([record(1)], none, { featureLevel: 6 }))).toBeNull();
 });

@@ -244,33 +244,29 @@ describe("a standby whose host lacks something", () => {
   });
 
   test.each([
-    ["operator", 7, true],
-    ["operator", 6, false],
-    [FAILBACK_AUTHOR, 7, false],
-  ])(
-    "takes over at a time from outside the cohort only for an operator: %s, level %d",
-    (by, featureLevel, begins) => {
-      const state = clusterState({ featureLevel, reign: reign({ cohort: cohort(1, "m3") }) });
-      const view = clusterView(state, {
-        m1: { postgres: primary(1, ["m3"]), more: having() },
-        m2: { postgres: standby(), more: having("library") },
-        m3: { postgres: standby(), more: having() },
-      });
-      const scheduledSwitchover = {
-        id: "s",
-        primaryId: id("m1"),
-        targetId: id("m2"),
-        dueAtMs: view.nowWallMs,
-        by,
-        atMs: 0,
-      };
-      expect(
-        decideSchedule({ ...view, state: { ...state, scheduledSwitchover } }, hold("steady")),
-      ).toMatchObject(
-        begins ? { change: { kind: "begin-switchover", isOutside: true } } : { reason: "switchover-due" },
-      );
-    },
-  );
+    ["operator", true],
+    [FAILBACK_AUTHOR, false],
+  ])("takes over at a time from outside the cohort only for an operator: %s", (by, begins) => {
+    const state = clusterState({ reign: reign({ cohort: cohort(1, "m3") }) });
+    const view = clusterView(state, {
+      m1: { postgres: primary(1, ["m3"]), more: having() },
+      m2: { postgres: standby(), more: having("library") },
+      m3: { postgres: standby(), more: having() },
+    });
+    const scheduledSwitchover = {
+      id: "s",
+      primaryId: id("m1"),
+      targetId: id("m2"),
+      dueAtMs: view.nowWallMs,
+      by,
+      atMs: 0,
+    };
+    expect(
+      decideSchedule({ ...view, state: { ...state, scheduledSwitchover } }, hold("steady")),
+    ).toMatchObject(
+      begins ? { change: { kind: "begin-switchover", isOutside: true } } : { reason: "switchover-due" },
+    );
+  });
 
   test("leaves the synchronous standbys while another one is there", () => {
     expect(serving(having(), having("login"), having())).toMatchObject({

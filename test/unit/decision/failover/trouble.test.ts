@@ -126,8 +126,8 @@ describe("a primary that is heard, but in trouble", () => {
       primaryWith({ ...full, ...hindered(3_000) }),
       "fence disk-full",
     ],
-    ["of 0.5.0 whose disk stands still", primaryWith(stalled), "fence disk-stalled"],
-    ["of 0.5.0 whose disk is full", primaryWith(full), "fence disk-full"],
+    ["that reports no tests, and whose disk stands still", primaryWith(stalled), "fence disk-stalled"],
+    ["that reports no tests, and whose disk is full", primaryWith(full), "fence disk-full"],
     ["that takes no new connections", primaryWith(closed), "fence not-taking-connections"],
     ["that writes nothing", primaryWith(dumb), "fence writes-stalled"],
     ["that is slow for a moment", primaryWith(short), "hold steady"],
@@ -589,6 +589,7 @@ describe("commits that would wait", () => {
       commitWaitMs: 450,
       standbys: [
         {
+          pid: 1,
           name: "guacamole:m2",
           state: "streaming",
           flushedLsn: lsn(50),
@@ -615,6 +616,7 @@ describe("commits that would wait", () => {
       synchronous: { names: "", sinceLsn: lsn(50) },
       standbys: [
         {
+          pid: 1,
           name: "guacamole:m2",
           state: "streaming",
           flushedLsn: lsn(50),

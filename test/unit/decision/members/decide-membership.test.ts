@@ -114,10 +114,10 @@ describe("a member that is being removed", () => {
 
 test("the end of a member's log is noted when it is away, and now and then", () => {
   const seen = (silentMs: number) => ({ m3: { ...STOPPED, silentMs, more: { logIndex: 40 as LogIndex } } });
-  const decided = (known: number, notedMsAgo: number, silentMs: number, featureLevel = FEATURE_LEVEL) => {
+  const decided = (known: number, notedMsAgo: number, silentMs: number) => {
     const logNotedAtMs = NOW_MS - notedMsAgo;
     const m3 = member("m3", { logIndex: known as LogIndex, logNotedAtMs });
-    const state = clusterState({ featureLevel, members: [member("m1"), member("m2"), m3] });
+    const state = clusterState({ members: [member("m1"), member("m2"), m3] });
     return decide(state, seen(silentMs), ["m1", "m2", "m3"]);
   };
   const noted = { kind: "propose", change: { kind: "note-log", memberId: id("m3"), index: 40 } };
@@ -125,7 +125,6 @@ test("the end of a member's log is noted when it is away, and now and then", () 
   expect(decided(39, 0, 100)).toBeNull();
   expect(decided(39, 11 * 60_000, 100)).toMatchObject({ ...noted, reason: "log-noted" });
   expect(decided(40, 11 * 60_000, 10_000)).toBeNull();
-  expect(decided(39, 0, 10_000, 4)).toBeNull();
 });
 
 describe("a leader that is being removed", () => {
@@ -183,15 +182,12 @@ describe("the feature level", () => {
     expect(decideMembership(before, group(before, everybody))).toBeNull();
   });
 
-  test("does not rise while a member is silent or reports an older level or none, or if the cluster has it already", () => {
+  test("does not rise while a member is silent or reports an older level, or if the cluster has it already", () => {
     const old = speaks(FEATURE_LEVEL, ["m1", "m2"]);
     expect(decideMembership(old, group(old, everybody))).toBeNull();
     const view = speaks(FEATURE_LEVEL, everybody);
     const m3 = view.observations.get(id("m3"));
     if (m3 === undefined) throw new Error("m3 was seen");
-    const { featureLevel: _, ...status } = m3.status;
-    const unknown = new Map([...view.observations, [id("m3"), { ...m3, status }]]);
-    expect(decideMembership({ ...view, observations: unknown }, group(view, everybody))).toBeNull();
     const silent = new Map([...view.observations, [id("m3"), { ...m3, heardAtMs: NOW_MS - 60_000 }]]);
     expect(decideMembership({ ...view, observations: silent }, group(view, everybody))).toBeNull();
     const there = { ...view, state: clusterState() };

@@ -103,7 +103,7 @@ function viewOf({ servers = {}, restart = {}, state = {}, view = {} }: Situation
   return clusterView(agreed, seen, { ...looked(NO_TABLES), ...view });
 }
 
-const NO_TABLES = { count: 0, first: [], unreadDatabases: 0 };
+const NO_TABLES = { count: 0, filled: 0, first: [], unreadDatabases: 0 };
 
 function looked(unlogged: UnloggedTables | null, atMs = NOW_MS, key = "restart op1 1"): Partial<ClusterView> {
   return { priceLooks: [{ key, atMs, facts: { unlogged, users: {} } }] };
@@ -271,34 +271,26 @@ describe("a planned restart", () => {
       expect(say({ ...situation, state: { operations } })).toBe("m1 in-place");
     });
 
-    test.each<[string, Readonly<Record<string, Server>>, Partial<ClusterState>]>([
-      ["an old minor version", { ...servers, m1: { seen: { more: { mayStartAlone: true } } } }, {}],
-      [
-        "an older release",
-        { ...servers, m3: { ...NEW, seen: { more: { featureLevel: 6 } } } },
-        { featureLevel: 6 },
-      ],
-    ])(
-      "and hands over as its price has said, where %s rules a restart in place out",
-      (_what, those, state) => {
-        const situation = { servers: those, state, view: looked(carts) };
-        expect(say(situation)).toStartWith("switchover");
-        const planned = plannedChangeOf(
-          viewOf(situation),
-          { change: "restart" },
-          { unlogged: carts, users: {} },
-        );
-        expect(planned.kind).toBe("switchover");
-      },
-    );
+    test("and hands over as its price has said, where an old minor version rules a restart in place out", () => {
+      const situation = {
+        servers: { ...servers, m1: { seen: { more: { mayStartAlone: true } } } },
+        view: looked(carts),
+      } as const;
+      expect(say(situation)).toStartWith("switchover");
+      const planned = plannedChangeOf(
+        viewOf(situation),
+        { change: "restart" },
+        { unlogged: carts, users: {} },
+      );
+      expect(planned.kind).toBe("switchover");
+    });
 
-    test.each([
-      [6, "switchover"],
-      [7, "in-place"],
-    ] as const)("and its price counts on standbys that come back, beside level %d", (featureLevel, kind) => {
-      const away = { seen: { postgres: standby({ walReceiver: null }), more: { featureLevel } } };
-      const view = viewOf({ servers: { m2: away, m3: away }, state: { featureLevel: 6 } });
-      expect(plannedChangeOf(view, { change: "restart" }, { unlogged: carts, users: {} }).kind).toBe(kind);
+    test("and its price counts on standbys that come back", () => {
+      const away = { seen: { postgres: standby({ walReceiver: null }) } };
+      const view = viewOf({ servers: { m2: away, m3: away } });
+      expect(plannedChangeOf(view, { change: "restart" }, { unlogged: carts, users: {} }).kind).toBe(
+        "in-place",
+      );
     });
 
     test("and hands over if the tables are empty, or a person has asked for that", () => {

@@ -4,7 +4,6 @@ import type { Change } from "../../../../src/cluster/command.ts";
 import { type MaintenanceSpec, openWindowStart } from "../../../../src/cluster/members/window.ts";
 import type { MemberStatus, SharedLimitValues } from "../../../../src/cluster/observation.ts";
 import { STANDBY_LIMITS } from "../../../../src/cluster/parameters/parameter-rules.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState, Operation } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import {
@@ -215,15 +214,10 @@ describe("a maintenance window", () => {
     expect(turns).toEqual(["window-awaited", "steady", "steady", "window-open"]);
   });
 
-  test("stays usable when another section changes, and is unknown below feature level 6", () => {
+  test("stays usable when another section changes", () => {
     const night = new Night();
     night.set({ ...NIGHTLY }, START + 1);
     expect(night.iterate(START + 2)).toBe("window-open");
-    night.state = clusterState({ featureLevel: 5 });
-    const spec = { ...DEFAULT_SPEC, maintenance: NIGHTLY };
-    expect(night.commit({ kind: "change-spec", generation: night.state.generation, spec }, 0)).toBe(
-      "feature-level-low",
-    );
   });
 
   const stopped = member("m3", { stopped: { by: "ann", atMs: 0 } });

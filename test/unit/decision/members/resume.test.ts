@@ -117,16 +117,15 @@ describe("the leader", () => {
     );
   });
 
-  test.each<[string, Seen, ClusterState?]>([
+  test.each<[string, Seen]>([
     ["it has crashed", { ...ended(), postgres: { ...STOPPED, isClean: false } }],
     ["it has pledged", { ...ended(), promises: { pledgedEpoch: epoch(1) } }],
     ["its data was restored", ended({ ...JUST_STARTED, isRestored: true })],
     ["it may commit alone after its start", ended({ ...JUST_STARTED, mayStartAlone: true })],
-    ["its supervisor is of an older release", ended({ reason: "waiting-for-primary" })],
+    ["its member reports no clean stop", ended({ reason: "waiting-for-primary" })],
     ["it was stopped beside its member, and a standby can take over", ended({ downMs: 10 })],
-    ["a member is of an older release", ended(), stateWith(undefined, { featureLevel: 6 })],
-  ])("fences at once if %s", (_why, m1, state = stateWith()) => {
-    expect(decide(state, { ...ALL, m1 })).toStartWith("fence");
+  ])("fences at once if %s", (_why, m1) => {
+    expect(decide(stateWith(), { ...ALL, m1 })).toStartWith("fence");
   });
 
   test("gives up a start that does not come, unless nobody else could take over", () => {
@@ -175,7 +174,7 @@ describe("the leader", () => {
 
 describe("its member", () => {
   const plan = (state: ClusterState, extra: Partial<MemberView> = {}) => {
-    const own = { selfId: id("m1"), bootId: "boot-m1", hasStandbySignal: false, tellsHeadway: true };
+    const own = { selfId: id("m1"), bootId: "boot-m1", hasStandbySignal: false };
     const { reason, actions } = decideMember(memberView({ state, postgres: FINAL, ...own, ...extra }));
     return actions.length === 0 ? reason : actions.map(({ kind }) => kind).join();
   };

@@ -60,9 +60,9 @@ function pledged(state: ClusterState, known: Partial<FencingState> = {}): Seen {
 }
 
 describe("the epoch of a recovery", () => {
-  test.each([4, 5, 6])("is the time, from a state of feature level %d", (featureLevel) => {
-    const state = recovered({ ...STATE, featureLevel }, { makePrimary: true });
-    expect(state).toMatchObject({ featureLevel: 7, reign: { epoch: NOW_MS - 1 } });
+  test("is the time", () => {
+    const state = recovered(STATE, { makePrimary: true });
+    expect(state).toMatchObject({ reign: { epoch: NOW_MS - 1 } });
     expect(appointed(state, pledged(state, LATER)).reign).toMatchObject({
       epoch: NOW_MS,
       primaryId: id("m1"),

@@ -65,7 +65,8 @@ function seen(looks: readonly Look[], m2: Partial<Member> = {}, extra: Partial<C
   let nowMs = 0;
   for (const { end, from = 0, m2: said, senders = {}, system, afterMs = 60_000 } of looks) {
     nowMs += afterMs;
-    const standbys = Object.entries(senders).map(([name, flushed]) => ({
+    const standbys = Object.entries(senders).map(([name, flushed], pid) => ({
+      pid,
       name,
       state: "streaming",
       flushedLsn: lsn(flushed * MB),

@@ -381,7 +381,7 @@ describe("a failover with such a standby", () => {
     const state = clusterState({ reign: reign({ fence }) });
     const postgres = pledgedStandby(180, { replayedLsn: lsn(100), isPaused: true, isReplayUnproven: true });
     const planIfAwaited = (name: string) => {
-      const leading = { reason: "successor-checking-wal", text: "", awaitedId: id(name) };
+      const leading = { heldMs: 0, reason: "successor-checking-wal", text: "", awaitedId: id(name) };
       const own = { state, postgres, promises: promises({ pledgedEpoch: epoch(1) }) };
       return say(viewOf("m2", own, { m3: { postgres, more: { leading } } }));
     };

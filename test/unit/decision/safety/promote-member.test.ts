@@ -178,7 +178,7 @@ describe("F23: a successor that has not replayed up to its appointment", () => {
     expect(steps({ server, ofEpoch, view: CONFIGURED })).toBe("wal-damaged: wait calm");
   });
 
-  test("goes on with a promotion that an earlier release has signalled", () => {
+  test("goes on with a promotion that was signalled already", () => {
     expect(steps({ server: { ...BEHIND, isPromoting: true }, view: ASKED })).toBe(PROMOTES_AGAIN);
   });
 });

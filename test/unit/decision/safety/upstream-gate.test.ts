@@ -37,7 +37,7 @@ const SECOND: Partial<EpochState> = {
   lineage: { timeline: timeline(3), ancestors },
 };
 const NOT_RECORDED = { lineage: null };
-/** The member has recorded epoch 2, as an earlier release, a rewind or a delayed standby may have done. */
+/** The member has recorded epoch 2, as a rewind or a delayed standby may have done. */
 const RECORDED = { promises: promises({ pledgedEpoch: epoch(1), walEpoch: epoch(2), timelines }) };
 const CONNECTED = { ...RECORDED, dialled: { host: "m3" }, settingsHash: "with an upstream" };
 

@@ -283,12 +283,11 @@ describe("a failover that accepts a loss", () => {
 
   test("holds their workers on every primary whose data lacks the pause", () => {
     const state = lose();
-    const holds = (pauseDone: string, tellsHeadway = true) =>
-      primarySettings(memberView({ state, postgres: standby({ pauseDone }), tellsHeadway })).holdsWorkers;
+    const holds = (pauseDone: string) =>
+      primarySettings(memberView({ state, postgres: standby({ pauseDone }) })).holdsWorkers;
     expect(holds("guacamole_restored_1_1")).toBe(true);
     expect(
       holds(state.restorePause === undefined ? "" : appliedPauseOriginOf(state.restorePause)),
     ).toBeUndefined();
-    expect(holds("guacamole_restored_1_1", false)).toBeUndefined();
   });
 });

@@ -229,14 +229,6 @@ describe("a member", () => {
     expect(upstreamOf(plan({ state: moved(100), promises: PLEDGED }))).toBe("m1");
   });
 
-  test("with an older supervisor does not connect to the source under its own name", () => {
-    const head = { state: followingState(), selfId: id("m1") };
-    expect(upstreamOf(plan({ ...head, takesSites: false }))).toBeNull();
-    expect(plan({ ...head, takesPassword: false }).actions[0]).toHaveProperty(
-      "settings.upstream.outside.name",
-    );
-  });
-
   describe("that is the head", () => {
     const head = { state: followingState(), selfId: id("m1") };
     const at = (end: number, likeness: WalComparisonResult | null) => ({

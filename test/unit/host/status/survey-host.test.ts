@@ -9,8 +9,7 @@ function survey(failure: string, roomWatch: SurveyedHost["roomWatch"] = { disks:
   return surveyHost({ ...ownMember({ state: stateOf(), call }), roomWatch }, 500);
 }
 
-test("a member is heard if it answers the ping, or refuses it as release 0.2.0 does", async () => {
-  expect((await survey("no member answers 'peer.alive'")).heardIds).toEqual([M2, M3]);
+test("a member is heard only if it answers the ping", async () => {
   expect((await survey(`${M3} did not answer 'peer.alive' within 500 ms`)).heardIds).toEqual([M2]);
 });
 

@@ -24,6 +24,8 @@ function told(id: typeof M1, postgres: PostgresStatus, reign: Partial<EpochState
     state,
     primaryLsn: 5_000_000 as Lsn,
     isPrimarySeen: true,
+    diskMs: 0,
+    hostMs: 0,
     balancing: { isExcluded: false, tags: {} },
   };
 }
