@@ -5,7 +5,7 @@
  * of the acknowledged history. The members that are not promoted get rewound, so the offer compares all of them (F36).
  */
 import type { MemberId } from "../../base/ids.ts";
-import { comparePositions } from "../../base/lsn.ts";
+import { comparePositions, formatPosition } from "../../base/lsn.ts";
 import { whyMemberDataUnknown } from "../../cluster/failover/known-data.ts";
 import { positionOf } from "../../cluster/observation.ts";
 import type { AcceptedLoss, EpochState } from "../../cluster/safety/epoch-state.ts";
@@ -95,9 +95,16 @@ export function choicesOf(
   return [offer, ...offer.alternatives.filter((each) => each.canTakeOver)];
 }
 
-/** Lists the members that the offer names as having more, or perhaps more. Each entry is an id and that word. */
-export function warningsOf({ alternatives }: LossyPromotionOption): readonly string[] {
-  return alternatives.flatMap(({ memberId, wal }) => (wal === "equal" ? [] : `${memberId} ${wal}`)).sort();
+/**
+ * Lists the members that the offer names as having more, or perhaps more. Each entry is an id and that word. An operator
+ * may prefer an `undecided` member to the offered one, so its entry also has the WAL with which it was compared.
+ */
+export function warningsOf({ alternatives, position }: LossyPromotionOption): readonly string[] {
+  const compared = ` ${position.epoch} ${formatPosition(position)}`;
+  return alternatives
+    .filter(({ wal }) => wal !== "equal")
+    .map(({ memberId, wal }) => `${memberId} ${wal}${wal === "undecided" ? compared : ""}`)
+    .sort();
 }
 
 /**
@@ -105,9 +112,10 @@ export function warningsOf({ alternatives }: LossyPromotionOption): readonly str
  * much later, as when it waits for a lease, and the return of the old primary is what ends that wait.
  */
 export function isConsentOutdated(consent: AcceptedLoss | null, offer: LossyPromotionOption | null): boolean {
-  if (consent?.warnedOf === undefined || offer === null) return false;
+  if (consent?.warnedOf === undefined) return false;
   const { memberId, warnedOf } = consent;
   return (
+    offer === null ||
     !choicesOf(offer).some((each) => each.memberId === memberId) ||
     warningsOf(offer).some((each) => !warnedOf.includes(each))
   );

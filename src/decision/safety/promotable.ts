@@ -270,11 +270,11 @@ export function hasRequiredHistory({ reign, recoveredFromId }: FailoverFacts, pl
 }
 
 /**
- * Checks whether the member's position may be compared with others. Where a rule guarantees commits, every epoch began
+ * Checks whether the member's position may be compared with others. Where all rules guarantee commits, every epoch began
  * with all of them. Under a lease it did not, so a member with another history may lack them at any position.
  */
 export function isOfUsableHistory({ reign }: FailoverFacts, pledge: Pledge): boolean {
-  return areCommitsGuaranteed(reign) || walRelationOf(reign, pledge).kind !== "alien";
+  return !mayLackCommits(reign) || walRelationOf(reign, pledge).kind !== "alien";
 }
 
 function hasUnverifiedWal(

@@ -75,6 +75,20 @@ test("an inherited lease covers only the WAL with which the epoch began", () => 
   expect(outcome(DEFAULT_SPEC, INHERITED, 49, lsn(500))).toBe("too-far-behind");
 });
 
+test("WAL of another history is refused, also while a synchronous rule applies beside the lease", () => {
+  // The second timeline of these members was written in an epoch that the primary has not followed.
+  const timelinesOf = (...epochs: number[]) =>
+    epochs.map((each, at) => ({ timeline: timeline(at + 1), epoch: epoch(each) }));
+  const alien = {
+    postgres: pledgedStandby(100),
+    promises: { pledgedEpoch: epoch(3), walEpoch: epoch(1), timelines: timelinesOf(0, 1) },
+  };
+  const third = { epoch: epoch(3), timelines: timelinesOf(0, 3) };
+  const seen = { m2: alien, m3: alien };
+  expect(outcome(ASYNC, { ...third, ...LEASED }, 100, lsn(100), seen)).toBe("diverged");
+  expect(outcome(DEFAULT_SPEC, { ...third, ...INHERITED }, 100, lsn(100), seen)).toBe("diverged");
+});
+
 test("the limit also holds if no leader has seen the primary of this epoch", () => {
   expect([40, 39].map((end) => outcome(ASYNC, LEASED, end, null))).toEqual(["chosen", "too-far-behind"]);
 });

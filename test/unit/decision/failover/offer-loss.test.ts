@@ -8,6 +8,7 @@ import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState, FailoverRecord } from "../../../../src/cluster/state.ts";
 import { memberName } from "../../../../src/cluster/state.ts";
 import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
+import { warningsOf } from "../../../../src/decision/failover/offer-loss.ts";
 import {
   clusterState,
   clusterView,
@@ -166,4 +167,26 @@ test("a member is not named by the last status of a host that has failed, or if 
   expect(offered({ m1: unpledged(91), m3: at(2, 90) })).toEqual(["m3", "m1 unread, barred"]);
   for (const m1 of [unpledged(90), { ...unpledged(91), isConnected: false }])
     expect(offered({ m1, m3: at(2, 90) })).toEqual(["m3"]);
+});
+
+test("a consent to an undecided member waits again if a better member has returned than it was compared with", () => {
+  const seen = { m3: at(3, 105, 2), m4: at(3, 108) };
+  const acceptedLoss = {
+    epoch: epoch(3),
+    memberId: id("m4"),
+    position: { timeline: timeline(3), lsn: lsn(108) },
+    expiresAtMs: NOW_MS,
+    by: "ann",
+    warnedOf: warningsOf(succession(seen).offer ?? expect.unreachable()),
+  };
+  const outcome = (end: number) => succession({ ...seen, m1: at(3, end, 2) }, { acceptedLoss }).choice.kind;
+  expect([outcome(105), outcome(106)]).toEqual(["chosen", "waiting"]);
+});
+
+test("a consent does not outlast a warning because its member is being stopped", () => {
+  const position = { timeline: timeline(2), lsn: lsn(90) };
+  const consent = { epoch: epoch(3), memberId: id("m3"), position, expiresAtMs: NOW_MS, by: "ann" };
+  const seen = { m1: at(2, 60, 1, { isReplayingOwnWal: true }), m3: at(2, 90) };
+  const of = { m3: { stopped: { by: "ann", atMs: 0 } } };
+  expect(succession(seen, { acceptedLoss: { ...consent, warnedOf: [] }, of }).choice.kind).toBe("waiting");
 });
