@@ -163,7 +163,12 @@ backend ${prefix}_leader
 ${heldCheck("/leader", request)}
   default-server ${WITH_TLS} inter ${patientMsOf(heartbeatTimeoutMs / 2)}ms fastinter 250ms downinter 250ms fall ${FAILURES_MAX}
 ${apiServers}
-# Writers go to the primary, also while its commits wait or its host is too busy for the checks above.
+# These checks pass where a failover could undo what PostgreSQL shows, so a working primary is DOWN here.
+backend ${prefix}_unconfirmed
+${heldCheck("/unconfirmed", request)}
+  default-server ${WITH_TLS} inter ${PATIENT_CHECK_MS_MIN}ms fastinter 100ms downinter 250ms fall 2
+${apiServers}
+# Writers go to the primary. Once it has been writable, they also do while its commits wait or its host is busy.
 frontend ${prefix}_write
   bind ${bindAddress(request, request.writePort)}
   # If two members pass, one result is outdated. Unless one has just taken over, a new session waits for the next check.
@@ -181,15 +186,13 @@ ${members.map(backend).join("")}`;
  * backends, because `srv_is_up` is always true of a server that tracks another.
  */
 function routesToPrimary(prefix: string, members: readonly BalancedMember[], condition: string): string {
-  const route = (name: string, checks: string) =>
-    `use_backend ${prefix}_write_${name} if ${condition}{ srv_is_up(${checks}/${name}) }`;
+  const isUp = (checks: string, name: string) => `{ srv_is_up(${prefix}_${checks}/${name}) }`;
+  const routes = (test: (name: string) => string) =>
+    lines(members, ({ name }) => `use_backend ${prefix}_write_${name} if ${condition}${test(name)}`);
   return (
-    lines(
-      members,
-      ({ name }) => `use_backend ${prefix}_write_${name} if ${condition}${hasTakenOver(prefix, name)}`,
-    ) +
-    lines(members, ({ name }) => route(name, `${prefix}_primary`)) +
-    lines(members, ({ name }) => route(name, `${prefix}_leader`))
+    routes((name) => hasTakenOver(prefix, name)) +
+    routes((name) => isUp("primary", name)) +
+    routes((name) => `${isUp("leader", name)} !${isUp("unconfirmed", name)}`)
   );
 }
 

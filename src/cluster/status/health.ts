@@ -12,7 +12,7 @@ import type { Member } from "../member.ts";
 import { asSeenByClients, type MemberStatus, type PostgresStatus } from "../observation.ts";
 import { type PortClosedReason, WHY_CLOSED } from "../pooler/listening.ts";
 import type { PoolerState } from "../pooler/pooler.ts";
-import { commitRulesOf } from "../safety/epoch-state.ts";
+import { commitRulesOf, type EpochState } from "../safety/epoch-state.ts";
 import { isUnfencedPrimary, isWritable, type WritabilityState } from "../safety/writable.ts";
 import { type ClusterSpec, refusesStaleReads } from "../spec/spec.ts";
 import type { ClusterState } from "../state.ts";
@@ -216,6 +216,38 @@ function checkLeader(view: HealthView | null): Verdict {
   return view.isLeaderless === true
     ? no("PostgreSQL is not running as primary, and this member knows no Raft leader")
     : asAppointed;
+}
+
+/**
+ * The check for `/unconfirmed`, which passes wherever a failover could undo what PostgreSQL shows. A start makes every
+ * commit visible, also one that was still waiting for a standby. So only a primary that has been writable since fails.
+ *
+ * A pass is the bad news, so that a held check brings it at once, and a check that gets no answer turns no client away.
+ */
+function checkUnconfirmed(view: HealthView | null): Verdict {
+  if (view?.self == null || view.state.reign === null) return no("this member knows of no primary");
+  const { state, self, selfId } = view;
+  const { reign } = state;
+  if (!isUnfencedPrimary(reign, self)) return yes("this member is not the primary");
+  const postgres = asSeenByClients(self.postgres);
+  const mayBePrimary = ["primary", "unresponsive", "unknown"].includes(postgres.kind);
+  if (!mayBePrimary) return yes("PostgreSQL is not running as primary");
+  const restartedAtLsn = postgres.kind === "primary" ? postgres.restartedAtLsn : undefined;
+  return isWritable(state, selfId, postgres) || wasStartReplicated(state, reign, restartedAtLsn)
+    ? no("enough standbys have received the WAL with which this primary started")
+    : yes("too few standbys are known to have the WAL with which this primary started");
+}
+
+/** Checks whether the Raft log shows that enough standbys have the WAL from before the promotion or the last restart. */
+function wasStartReplicated({ members }: HealthState, reign: EpochState, restartedAtLsn?: Lsn): boolean {
+  if (reign.inheritedRules.some(({ isOfBefore }) => isOfBefore === true)) return false;
+  if (restartedAtLsn === undefined) return true;
+  const { standbyIds, k } = reign.cohort;
+  const beyondRestart = members.filter(
+    ({ id, noted }) =>
+      standbyIds.includes(id) && noted?.position.epoch === reign.epoch && noted.position.lsn > restartedAtLsn,
+  );
+  return beyondRestart.length >= k;
 }
 
 /**
@@ -429,6 +461,7 @@ export const HEALTH_CHECKS: Readonly<Record<string, HealthCheck>> = {
   "/read-write": checkCurrentPrimary,
   "/master": checkCurrentPrimary,
   "/leader": checkLeader,
+  "/unconfirmed": checkUnconfirmed,
   "/standby-leader": checkStandbyLeader,
   "/standby_leader": checkStandbyLeader,
   "/replica": checkReplica,
@@ -455,6 +488,8 @@ export const HEALTH_MEANINGS: Readonly<Record<string, string>> = {
   "/master": "Alias of /primary",
   "/leader":
     "Returns 200 if this member was chosen as primary, even before it accepts writes. Returns 503 once it is isolated, its lease has expired, or PostgreSQL is down and no Raft leader is known",
+  "/unconfirmed":
+    "Returns 200 on every member but a primary that has accepted writes since its last start or promotion. A failover may undo what such a member shows",
   "/standby-leader": "Returns 200 on the standby leader of a standby cluster, which streams from the source",
   "/standby_leader": "Alias of /standby-leader",
   "/replica": "Returns 200 on a running standby. With ?lag=10MB, its replay lag must be at most that",

@@ -118,12 +118,16 @@ describe.skipIf(whyNoHaproxy !== null)(`HAProxy's checks (${whyNoHaproxy ?? "rea
   test("a member that has just taken over gets new writers while the former primary still counts as up", async () => {
     const directory = mkdtempSync(join(options.directory, "takeover-"));
     // The former primary is not asked again, and a session that waited for its next check would wait for ever.
-    const edit = (config: string) => config.replaceAll(/(?<= inter | inspect-delay )1000ms/g, "1h");
+    // No handshake times out either, as it would on a busy host.
+    const edit = (config: string) =>
+      config.replaceAll(/(?<= inter | inspect-delay )1000ms|(?<= connect )500ms/g, "1h");
     const unhurried = new Haproxy({ ...options, directory, edit });
     endings.push(() => unhurried.remove());
     await untilTrue("HAProxy knows the standbys", () =>
       ["primary/m1", "primary/m3", "leader/m3"].every((each) => unhurried.said.includes(`${each} is DOWN`)),
     );
+    // The primary's first check has two requests, and HAProxy logs nothing when it passes.
+    await untilChecked(m2);
     [m2.passes, m3.passes] = [STANDBY, PRIMARY];
     await untilTrue("m3 passes", () =>
       ["primary/m3", "leader/m3"].every((each) => unhurried.said.includes(`${each} is UP`)),
@@ -137,6 +141,17 @@ describe.skipIf(whyNoHaproxy !== null)(`HAProxy's checks (${whyNoHaproxy ?? "rea
       "writers reach m2",
       async () => haproxy.writesTo === "m2" && (await open(haproxy.writePort)).host === "m2",
     );
+  });
+
+  test("a primary that has not been writable since its start gets no session, unless it passes /primary", async () => {
+    m2.passes = ["/leader", "/unconfirmed", "/pooler"];
+    await Promise.all([untilSaid("orders_primary/m2 is DOWN"), untilChecked(m2)]);
+    expect((await open(haproxy.writePort)).host).toBe("");
+    m2.passes = [...PRIMARY, "/unconfirmed"];
+    await untilSaid("orders_primary/m2 is UP");
+    expect((await open(haproxy.writePort)).host).toBe("m2");
+    m2.passes = PRIMARY;
+    await untilSaid("orders_unconfirmed/m2 is DOWN");
   });
 
   test("writers stay while commits wait for a standby, and leave when another member is the primary", async () => {

@@ -69,4 +69,4 @@ export async function open(
 }
 
 export const PRIMARY = ["/primary", "/leader", "/pooler"];
-export const STANDBY = ["/replica", "/pooler"];
+export const STANDBY = ["/replica", "/unconfirmed", "/pooler"];

@@ -3,7 +3,7 @@ import { createApi } from "../../../../src/api/server/create-api.ts";
 import { parseByteSize } from "../../../../src/base/byte-size.ts";
 import type { Epoch } from "../../../../src/base/ids.ts";
 import type { Member } from "../../../../src/cluster/member.ts";
-import type { PrimaryStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
+import type { PostgresStatus, PrimaryStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import type { EpochState } from "../../../../src/cluster/safety/epoch-state.ts";
 import { HEALTH_CHECKS, HEALTH_MEANINGS } from "../../../../src/cluster/status/health.ts";
 import {
@@ -230,6 +230,55 @@ describe("health checks on the primary", () => {
       expect(await codes(alone(inherited), ["/read-only"])).toEqual({ "/read-only": 503 });
       expect(await codes(alone({ lineage: null }), ["/read-only"])).toEqual({ "/read-only": 503 });
     });
+  });
+});
+
+describe("/unconfirmed", () => {
+  const ALONE = { ...PRIMARY, standbys: [] };
+  const JUST_PROMOTED = { inheritedRules: [{ standbyIds: [M2, M3], k: 1, isOfBefore: true }] };
+  const passes = async (postgres: PostgresStatus, reign: Partial<EpochState> = {}, more = {}) => {
+    const fake = createFake();
+    fake.local = statusOf(M1, postgres);
+    fake.state = stateOf({ reign: reignOf(reign), ...more });
+    return (await codes(fake, ["/unconfirmed"]))["/unconfirmed"] === 200;
+  };
+
+  test("passes on a new primary until it is writable", async () => {
+    expect([await passes(ALONE, JUST_PROMOTED), await passes(PRIMARY, JUST_PROMOTED)]).toEqual([true, false]);
+  });
+
+  test("fails on a primary that has been writable, while its commits wait, its rule changes or it is slow", async () => {
+    expect(await passes(ALONE)).toBe(false);
+    expect(await passes(ALONE, { inheritedRules: [{ standbyIds: [M2], k: 1 }] })).toBe(false);
+    expect(await passes({ kind: "unresponsive", detail: "" })).toBe(false);
+  });
+
+  test("passes from a crash on, before the epoch is fenced, and on every other member", async () => {
+    expect([await passes({ kind: "starting", detail: "" }), await passes(STANDBY)]).toEqual([true, true]);
+    expect(
+      await passes(PRIMARY, { fence: { reason: "operator", preferredId: null, fencedAtWallMs: 0 } }),
+    ).toBe(true);
+    expect(await codes(standby(), ["/unconfirmed"])).toEqual({ "/unconfirmed": 200 });
+  });
+
+  test("passes after a restart in place, until a standby is recorded beyond it", async () => {
+    const { timeline, writtenLsn: restartedAtLsn } = PRIMARY;
+    const passesWith = (memberId: typeof M1, bytesBeyond: number) => {
+      const position = { epoch: reignOf().epoch, timeline, lsn: restartedAtLsn + bytesBeyond };
+      const members = stateOf().members.map((each) =>
+        each.id === memberId ? { ...each, noted: { dataId: "d", position } } : each,
+      );
+      return passes({ ...ALONE, restartedAtLsn }, {}, { members });
+    };
+    expect([await passesWith(M2, 0), await passesWith(M1, 8), await passesWith(M2, 8)]).toEqual([
+      true,
+      true,
+      false,
+    ]);
+  });
+
+  test("fails before the cluster has a primary, so that a server which awaits its adoption keeps its clients", async () => {
+    expect(await passes({ kind: "foreign", detail: "" }, {}, { reign: null })).toBe(false);
   });
 });
 
