@@ -741,10 +741,10 @@ describe("read requests", () => {
     const fake = createFake();
     const supervisor = { release: "1.0 (a)", whyKept: "it came with a container" };
     fake.local = statusOf(M1, PRIMARY, { release: "1.1 (b)", supervisor });
-    fake.observations.set(M2, observed(statusOf(M2, PRIMARY, { version: "1.0" })));
+    fake.observations.set(M2, observed(statusOf(M2, PRIMARY, { release: "1.0" })));
     const { warnings, members } = (await (await ask(fake, "/v1/cluster")).json()) as ClusterDocument;
     expect(members[0]).toMatchObject({ release: "1.1 (b)", supervisor });
-    expect(members[1]).toMatchObject({ release: null, supervisor: null });
+    expect(members[1]).toMatchObject({ release: "1.0", supervisor: null });
     expect(warnings.filter(({ code }) => code === "releases-differ").map(({ text }) => text)).toEqual([
       recorded("members-run-different-releases"),
       recorded("its-supervisor-runs-release-member"),
@@ -822,11 +822,10 @@ test("a member that is still starting knows no tokens yet, and calls none of the
 test("F10: the API shows the leader's reason in the same words", async () => {
   const fake = createFake();
   const leading = {
-    heldMs: 5_000,
     reason: "waiting-for-pledges",
     text: "Too few standbys have promised. (missing: m3)",
   };
-  fake.local = statusOf(M1, PRIMARY, { leading });
+  fake.local = statusOf(M1, PRIMARY, { leading: { ...leading, heldMs: 5_000 } });
   const response = await ask(fake, "/v1/cluster", { token: null, origin: "local" });
   const { decision } = (await response.json()) as ClusterDocument;
   expect(decision).toMatchObject({ by: "m1", ...leading });

@@ -189,10 +189,11 @@ test("a wraparound is told before it stops writes, with what is to blame", () =>
 });
 
 test("an invalidated logical slot is a warning on the primary, and its copy on a standby is none", () => {
-  const slot = { name: "feed", database: "orders", isActive: false, isKept: true, isLost: true };
-  const logical = { membersWithSlot: [], slots: [slot] };
-  expect(describeLostSlots(seeing({ logical }))[0]?.hint).toContain("pg_drop_replication_slot('feed') on m1");
-  expect(describeLostSlots(seeing({}, { logical }))).toEqual([]);
+  const lostSlots = [{ name: "feed", database: "orders" }];
+  expect(describeLostSlots(seeing({ lostSlots }))[0]?.hint).toContain(
+    "pg_drop_replication_slot('feed') on m1",
+  );
+  expect(describeLostSlots(seeing({}, { lostSlots }))).toEqual([]);
 });
 
 test("a primary is not called writable while it is cut off, or its standbys confirm nothing", () => {
