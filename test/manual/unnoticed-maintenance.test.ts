@@ -16,8 +16,7 @@ import { describeStory, LOGIN } from "../support/cluster-story.ts";
 import { type DebianHost, DebianHosts } from "../support/hosts/debian-hosts.ts";
 import { makeReleasedPackage } from "../support/hosts/debian-packages.ts";
 import { pgBouncerProgram } from "../support/pooler/pgbouncer.ts";
-import { RELEASE_0_6_0 } from "../support/releases/releases.ts";
-import { testedBinary } from "../support/tested-binary.ts";
+import { LAST_RELEASE } from "../support/releases/releases.ts";
 import { threeOf, untilAllStream, untilEachSays } from "./runner/looks.ts";
 import { ManualHosts } from "./runner/manual-hosts.ts";
 import { pretendOlderMinor, suitOlderMinor } from "./runner/minor-versions.ts";
@@ -80,7 +79,7 @@ async function errorsDuring(story: ManualHosts, title: string, step: () => Promi
 
 async function formWithRelease(story: ManualHosts): Promise<void> {
   const { m1, m2, m3 } = threeOf(story);
-  const released = makeReleasedPackage(story.directory, RELEASE_0_6_0);
+  const released = makeReleasedPackage(story.directory, LAST_RELEASE);
   await story.boot();
   for (const host of story.hosts) {
     cpSync(dirname(pgBouncerProgram()), join(host.root, "opt/pgbouncer"), { recursive: true });
@@ -100,10 +99,8 @@ async function formWithRelease(story: ManualHosts): Promise<void> {
   await untilServing(story);
 }
 
-/** The release lacks `haproxy` and two of the formats, so this build's command line asks the release's member. */
 async function startApplications(story: ManualHosts, host: DebianHost): Promise<void> {
-  await host.succeed("install", host.receive(testedBinary()), "/opt/guacamole");
-  const ask = (...words: readonly string[]) => host.succeed("/opt/guacamole", ...words);
+  const ask = (...words: readonly string[]) => host.succeed("guacamole", ...words);
   const file = join(story.directory, "haproxy.cfg");
   writeFileSync(file, await ask("haproxy"));
   haproxy = new LocalHaproxy(file);
@@ -111,7 +108,7 @@ async function startApplications(story: ManualHosts, host: DebianHost): Promise<
   for (const stack of STACKS) {
     const names = ["--format", stack.format, "--user", "app", "--database", "orders"];
     const words = ["dsn", ...PATHS["haproxy-pooled"], ...names, "--output", "json"];
-    const { stdout, stderr: notices } = await host.run("/opt/guacamole", ...words);
+    const { stdout, stderr: notices } = await host.run("guacamole", ...words);
     const { dsn, options = "" } = JSON.parse(stdout);
     applications.push(new RunningApplication(stack, { dsn, options, ca, notices }, LOGIN.password));
   }
@@ -122,7 +119,7 @@ describeStory(
   "maintenance under real applications:",
   () => new ManualHosts({}),
   (part) => {
-    part(`six applications use the poolers of release ${RELEASE_0_6_0.version}`, async (story) => {
+    part(`six applications use the poolers of release ${LAST_RELEASE.version}`, async (story) => {
       await formWithRelease(story);
       await startApplications(story, story.host("m1"));
     });

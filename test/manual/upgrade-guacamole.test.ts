@@ -1,11 +1,11 @@
 /**
- * "Upgrade guacamole" of docs/guide/upgrades.md: up from the latest release, back, and up again, with the program alone under the unit of
- * docs/reference/systemd-and-containers.md. That release has taken Debian's cluster over, so `adopt --complete` of docs/upgrade-notes.md follows.
+ * "Upgrade guacamole" of docs/guide/upgrades.md: up from the previous release, back, and up again, with the program alone under the unit of
+ * docs/reference/systemd-and-containers.md. That release has adopted Debian's cluster.
  */
 import { expect } from "bun:test";
 import { testedRelease } from "../support/releases/installed-binary.ts";
 import { releasedBinary } from "../support/releases/released-binary.ts";
-import { RELEASE_0_3_0 } from "../support/releases/releases.ts";
+import { LAST_RELEASE } from "../support/releases/releases.ts";
 import { testedBinary } from "../support/tested-binary.ts";
 import { createDebiansCluster, ETC, formCluster, startApplication } from "./runner/former-servers.ts";
 import { expectSound, runsPostgres, startTimes, threeOf } from "./runner/looks.ts";
@@ -13,7 +13,7 @@ import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
 const page = new Page("docs/guide/upgrades.md");
-const takeovers = new Page("docs/guide/migrating.md", "docs/upgrade-notes.md");
+const takeovers = new Page("docs/guide/migrating.md");
 
 /** Step 2. No PostgreSQL restarts, and the running program is the new file. */
 async function replaceBinary(story: ManualHosts, binary: string): Promise<void> {
@@ -36,7 +36,7 @@ async function replaceBinary(story: ManualHosts, binary: string): Promise<void> 
 describeManual(import.meta.path, { data: "/var/lib/postgresql/15/main" }, (part) => {
   let spec = "";
 
-  part(`release ${RELEASE_0_3_0.version} has taken Debian's cluster over`, async (story) => {
+  part(`release ${LAST_RELEASE.version} has taken Debian's cluster over`, async (story) => {
     const { m1 } = threeOf(story);
     await story.boot();
     await createDebiansCluster(m1, ["work_mem = 7MB"]);
@@ -47,7 +47,7 @@ describeManual(import.meta.path, { data: "/var/lib/postgresql/15/main" }, (part)
       const fill = { m1: host.name, "10.0.0.1": host.address };
       new Page("docs/guide/quick-start.md").configure("host-file", host, { fill });
       takeovers.configure("data-dir", host);
-      await host.succeed("install", host.receive(releasedBinary(RELEASE_0_3_0)), "/usr/local/bin/guacamole");
+      await host.succeed("install", host.receive(releasedBinary(LAST_RELEASE)), "/usr/local/bin/guacamole");
       host.write("/etc/systemd/system/guacamole.service", unit);
       await host.succeed("systemctl", "enable", "--now", "guacamole");
     }
@@ -56,7 +56,7 @@ describeManual(import.meta.path, { data: "/var/lib/postgresql/15/main" }, (part)
     await story.untilWhole();
     await expectSound(story);
     spec = await m1.succeed("guacamole", "spec", "export");
-    expect(spec).not.toContain("work_mem");
+    expect(spec).toContain("work_mem: 7MB");
   });
 
   part("it is upgraded, and goes back", async (story) => {
@@ -66,18 +66,15 @@ describeManual(import.meta.path, { data: "/var/lib/postgresql/15/main" }, (part)
       (await page.inline("guacamole upgrade show", m1)).split(await testedRelease()).length,
     ).toBeGreaterThan(3);
     expect(await m1.succeed("guacamole", "spec", "export")).toBe(spec);
-    await replaceBinary(story, releasedBinary(RELEASE_0_3_0));
+    await replaceBinary(story, releasedBinary(LAST_RELEASE));
     expect(await m1.succeed("guacamole", "spec", "export")).toBe(spec);
   });
 
-  part("it is upgraded again, and the takeover is completed without a restart", async (story) => {
+  part("it is upgraded again", async (story) => {
     const { m1 } = threeOf(story);
     await replaceBinary(story, testedBinary());
-    const started = await startTimes(story);
-    await takeovers.run("complete", m1);
-    expect(await m1.succeed("guacamole", "spec", "export")).toContain("work_mem: 7MB");
+    expect(await m1.succeed("guacamole", "spec", "export")).toBe(spec);
     expect(await m1.succeed("cat", `${ETC}/start.conf`)).toMatch(/^disabled$/m);
-    expect(await startTimes(story)).toEqual(started);
   });
 
   part(
@@ -88,7 +85,7 @@ describeManual(import.meta.path, { data: "/var/lib/postgresql/15/main" }, (part)
       await succeed(m1, "guacamole switchover m2 && systemctl disable guacamole");
       await m1.reboot();
       expect(await runsPostgres(m1)).toBe(false);
-      await m1.succeed("install", m1.receive(releasedBinary(RELEASE_0_3_0)), "/usr/local/bin/old");
+      await m1.succeed("install", m1.receive(releasedBinary(LAST_RELEASE)), "/usr/local/bin/old");
       expect(await m1.run("runuser", "-u", "postgres", "--", "old", "run")).toMatchObject({
         stderr: expect.stringContaining("newer"),
       });

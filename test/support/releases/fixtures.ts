@@ -10,25 +10,25 @@ export const IS_RECORDING = process.env["RECORD_RELEASE"] === "1";
 /** The releases whose supervisors are recorded. */
 export const RECORDED_RELEASES = releasesFrom(RELEASE_0_4_0);
 
-function pathOf({ version }: Release, name: string): string {
+export function fixturePathOf({ version }: Release, name: string): string {
   return join(ROOT, `test/fixtures/release-${version}`, name);
 }
 
 /** A file that ends in `.zst` is packed: `zstdcat` shows it. */
 export function readFixture(release: Release, name: string): string {
-  const bytes = readFileSync(pathOf(release, name));
+  const bytes = readFileSync(fixturePathOf(release, name));
   return new TextDecoder().decode(name.endsWith(".zst") ? Bun.zstdDecompressSync(bytes) : bytes);
 }
 
 export function writeFixture(release: Release, name: string, text: string): void {
-  const path = pathOf(release, name);
+  const path = fixturePathOf(release, name);
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, name.endsWith(".zst") ? Bun.zstdCompressSync(text, { level: 19 }) : text);
 }
 
 /** The names of the logs that a release has recorded. */
 export function logNamesOf(release: Release): readonly string[] {
-  const files = new Bun.Glob("**/*.zst").scanSync(pathOf(release, "logs"));
+  const files = new Bun.Glob("**/*.zst").scanSync(fixturePathOf(release, "logs"));
   return [...files].map((file) => file.slice(0, -".zst".length)).sort();
 }
 

@@ -1,9 +1,10 @@
 /** What an operator does in an upgrade and on the way back: the binary is replaced, and one member after the other is started again. */
 import { expect } from "bun:test";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
-import type { LocalMember } from "../../../src/demo/local-cluster.ts";
+import type { LocalMember, MemberHost } from "../../../src/demo/local-cluster.ts";
+import { sendSignal } from "../../../src/system/own-processes.ts";
 import { type ClusterLife, socketOf } from "../cluster-life.ts";
-import { bareEnvironment, runBinary, testedBinary } from "../tested-binary.ts";
+import { bareEnvironment, type Run, runBinary, testedBinary } from "../tested-binary.ts";
 import { wording } from "../wording/wording.ts";
 import { type InstalledBinary, testedRelease } from "./installed-binary.ts";
 import { releasedBinary } from "./released-binary.ts";
@@ -79,4 +80,61 @@ export async function finishUpgrade(
   installed.replace(testedBinary());
   await life.cluster.start(member);
   await life.untilWhole();
+}
+
+/** Stops the member, its supervisor and PostgreSQL, as `upgrade migrate` demands. A pooler is left running. */
+export async function stopHost(life: ClusterLife, member: LocalMember): Promise<void> {
+  await stopMember(member);
+  await endProcess(life, `the supervisor of ${member.name}`, "SIGTERM", () =>
+    life.cluster.supervisorPid(member),
+  );
+  await endProcess(life, `the PostgreSQL of ${member.name}`, "SIGINT", () =>
+    life.cluster.postmasterPid(member),
+  );
+}
+
+async function endProcess(
+  life: ClusterLife,
+  name: string,
+  signal: NodeJS.Signals,
+  pidOf: () => number | null,
+): Promise<void> {
+  const pid = pidOf();
+  if (pid !== null) sendSignal(pid, signal);
+  await life.until(`${name} has ended`, async () => pidOf() === null);
+}
+
+/** A command that works on the member's own files, on its host. */
+export function runOnHost(
+  binary: string,
+  { host, configPath }: LocalMember,
+  ...args: readonly string[]
+): Promise<Run> {
+  const [program = binary, ...rest] = [...host.enter, binary, ...args, "--config", configPath];
+  return runBinary(program, ...rest);
+}
+
+/** These stopped members get this build, are migrated, and start together. */
+export async function migrateAndStart(
+  life: ClusterLife,
+  installed: InstalledBinary,
+  members: readonly LocalMember[] = life.cluster.members,
+): Promise<void> {
+  installed.replace(testedBinary());
+  for (const member of members)
+    expect(await runOnHost(installed.path, member, "upgrade", "migrate")).toMatchObject({
+      exitCode: 0,
+      stderr: "",
+    });
+  await Promise.all(members.map((member) => life.cluster.start(member)));
+  const release = await testedRelease();
+  for (const member of members) await life.untilOfRelease(member, release);
+}
+
+/**
+ * Linux divides the cores among sessions, and each process of PostgreSQL has its own. Six members in the
+ * test's one session would starve, so that their checks time out and healthy primaries are replaced.
+ */
+export function inOwnSession(host: MemberHost): MemberHost {
+  return { ...host, enter: [...host.enter, "setsid", "--wait"] };
 }

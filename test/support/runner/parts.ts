@@ -115,7 +115,14 @@ const REAL_TESTS: Runs = [
   ...paths("test/soak/production-day.test.ts", "test/faults/faults.test.ts"),
   ...using(OLDEST_AND_NEWEST, [...paths(WITHDRAWN_ACCESS), BELIEFS]),
   ...using({ ...NEWEST, ...MAIN_RELEASE }, [
-    ...e2e("upgrade", "in-a-browser", "consensus-partitions", "life-of-a-cluster", "outlived-lease"),
+    ...e2e(
+      "upgrade",
+      "migration",
+      "in-a-browser",
+      "consensus-partitions",
+      "life-of-a-cluster",
+      "outlived-lease",
+    ),
     ...using({ SWITCHOVERS: "3" }, e2e("planned-changes")),
     ...e2e("api-laws", "surface", "demo", "generated-client", "unopened-servers", "forming", "divergence"),
     ...e2e("failover", "who-may-do-what", "memory-limits", "upgraded-roles"),
@@ -283,15 +290,17 @@ const CROSS_PARTS = {
   ],
   faults: [...inShares(2, "test/faults/rarer-faults.test.ts"), ...paths("test/faults/break-glass.test.ts")],
   releases: [
-    ...using(OTHER_RELEASES, e2e("upgrade", "surface", "upgraded-roles")),
+    ...using(OTHER_RELEASES, e2e("migration", "surface", "upgraded-roles")),
+    ...e2e("migration-troubles"),
     ...EXHAUSTIVE_UNITS,
     ...e2e("hand-made-stanza"),
     ...using(OTHER_RELEASES, filesIn(POSTGRES, "released-supervisor")),
     ...filesIn("test/unit", "store/damage"),
   ],
   "releases-in-use": [
-    // Each of its six members has the scheduling weight of a whole test, so other tests would starve beside it.
+    // Each of their six members has the scheduling weight of a whole test, so other tests would starve beside them.
     { path: "test/e2e/members/upgrade-with-sites.test.ts", needsAllCores: true },
+    { path: "test/e2e/members/migration-with-sites.test.ts", needsAllCores: true },
     ...e2e("upgrade-with-replication"),
   ],
 } satisfies Readonly<Record<string, Runs>>;

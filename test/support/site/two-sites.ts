@@ -16,11 +16,11 @@ import {
   type LedgerServer,
   LedgerWriter,
 } from "../../../src/postgres/ledger-writer.ts";
-import { ClusterLife, makeCluster } from "../cluster-life.ts";
+import { ClusterLife, makeCluster, socketOf } from "../cluster-life.ts";
 import { ClusterStory, LOGIN } from "../cluster-story.ts";
 import { NamespaceNetwork } from "../hosts/network-namespaces.ts";
 import { realClock } from "../postgres/postgres-clock.ts";
-import type { Run } from "../tested-binary.ts";
+import { type Run, runBinary } from "../tested-binary.ts";
 
 /** One of the two clusters. */
 export class Site extends ClusterLife {
@@ -118,9 +118,12 @@ export class TwoSites extends ClusterStory {
     await Promise.all([this.first.bringUp(this.first.name), this.second.form(this.second.name)]);
   }
 
-  /** The arguments of the command that `site link` prints. */
-  async invitation(): Promise<readonly string[]> {
-    const printed = await this.first.command("site", "link");
+  /** The arguments of the command that `site link` prints. @param binary an old release, if the first site runs one. */
+  async invitation(binary?: string): Promise<readonly string[]> {
+    const printed =
+      binary === undefined
+        ? await this.first.command("site", "link")
+        : (await runBinary(binary, "site", "link", "--socket", socketOf(this.first.anyMember))).stdout;
     const [, token = "", address = ""] =
       /GUACAMOLE_LINK_TOKEN=(\S+) guacamole site follow (\S+)/.exec(printed) ?? [];
     return ["site", "follow", address, "--link-token", token];

@@ -1,17 +1,18 @@
 /**
- * Three members go over from an earlier release to this one and back, one after another, through every mixture of the two. Whoever leads,
+ * Three members go over from the previous release to this one and back, one after another, through every mixture of the two. Whoever leads,
  * all agree on everything and have equal hashes; whoever was away gets a snapshot, mostly from a member of the other release.
  */
-import { afterAll, afterEach, expect, test } from "bun:test";
+import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { defined } from "../../../src/base/assert.ts";
 import type { MemberId } from "../../../src/base/ids.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
-import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
+import { FEATURE_LEVEL, OLDEST_LEVEL } from "../../../src/cluster/feature-level.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { loadRelease } from "../../support/releases/released-source.ts";
-import { FIRST_RELEASE, RELEASES, type Release, whyNoHistory } from "../../support/releases/releases.ts";
+import { LAST_RELEASE, whyNoHistory } from "../../support/releases/releases.ts";
 import { command, M1, M2, tokenCommand } from "../store/sample.ts";
 import { type Code, eventually, Members, status, THIS_RELEASE } from "./members.ts";
 
@@ -24,21 +25,14 @@ const APPLIED = { kind: "applied", outcome: { ok: true } } as const;
 const STEPS = [M1, M2, M1, M3, M1, M2, M1, M3, M2, M1, M3] as const;
 
 const root = mkdtempSync(join(tmpdir(), "guacamole-upgrade-"));
-const modulesOf = (release: Release): readonly string[] => [
-  release === FIRST_RELEASE ? "main/consensus-client" : "consensus/consensus-client",
+const MODULES = [
+  "consensus/consensus-client",
   "store/identity",
   "raft/node",
   "cluster/command-codec",
   "cluster/apply",
 ];
 let members: Members;
-
-/** Releases before 0.6.0 call the function that creates a store `formStore`. */
-async function codeOf(release: Release): Promise<Code> {
-  type Released = Code & { readonly formStore?: Code["createStoreForNewCluster"] };
-  const code = await loadRelease<Released>(release, join(root, release.version), modulesOf(release));
-  return { ...code, createStoreForNewCluster: code.formStore ?? code.createStoreForNewCluster };
-}
 
 afterEach(() => members?.close());
 afterAll(() => rmSync(root, { recursive: true, force: true }));
@@ -88,12 +82,21 @@ async function raiseTo(level: number): Promise<void> {
   expect(await memberOf(M1).propose(raise, WAIT_MS_MAX)).toEqual(APPLIED);
 }
 
-for (const release of RELEASES)
-  test.skipIf(whyNoHistory(release) !== null)(
-    `members of release ${release.version} and of this one agree in every mixture (needs the git history)`,
-    async () => {
-      const released = await codeOf(release);
-      members = new Members(SHORT_LOG, released, release.featureLevel);
+async function restart(id: MemberId, code: Code): Promise<void> {
+  await members.stop(id);
+  await members.start(defined(members.setups.get(id), "it was started before"), code);
+}
+
+describe.skipIf(whyNoHistory(LAST_RELEASE) !== null)(
+  `members of release ${LAST_RELEASE.version} and of this one (needs the git history)`,
+  () => {
+    let released: Code;
+    beforeAll(async () => {
+      released = await loadRelease<Code>(LAST_RELEASE, join(root, "release"), MODULES);
+    });
+
+    test("agree in every mixture", async () => {
+      members = new Members(SHORT_LOG, released, OLDEST_LEVEL);
       count = 0;
       await members.three();
       await everybodyAgrees();
@@ -116,5 +119,30 @@ for (const release of RELEASES)
       expect(sent.length).toBeGreaterThan(0);
       await raiseTo(FEATURE_LEVEL);
       await everybodyAgrees();
-    },
-  );
+    });
+
+    test("a new member of this release gets a snapshot, and no entry from before the previous release's level", async () => {
+      members = new Members({}, released, OLDEST_LEVEL - 1);
+      count = 0;
+      await members.three();
+      await everybodyAgrees();
+      await raiseTo(OLDEST_LEVEL);
+      await everybodyAgrees();
+
+      await lead(M1);
+      const newcomer = await members.join(memberOf(M1));
+      const started = members.start(newcomer, THIS_RELEASE);
+      const hasLogged = (event: string) =>
+        members.journal(newcomer.memberId).some((line) => line.startsWith(event));
+      await eventually(() => hasLogged("raft.old-log-refused"));
+      for (const id of IDS) await restart(id, THIS_RELEASE);
+      const joined = await started;
+      await everybodyAgrees();
+      await eventually(() => joined.raft.stateHash?.hash === memberOf(M1).raft.stateHash?.hash);
+      expect(joined.state).toEqual(memberOf(M1).state);
+      expect(
+        IDS.flatMap((id) => members.journal(id)).filter((line) => line.startsWith("snapshot.sent")),
+      ).not.toEqual([]);
+    });
+  },
+);

@@ -60,6 +60,7 @@ describe(`as release ${LAST_RELEASE.version}`, () => {
       for (const { kind, data } of logOf(LAST_RELEASE, name).transactions.flatMap(({ entries }) => entries)) {
         if (kind !== "command") continue;
         const read = decodeEntry(data);
+        if (read.kind === "state-part") throw new Error("only a migration writes this entry");
         expect(
           read.kind === "open-session"
             ? encodeOpenSession(read.client)
