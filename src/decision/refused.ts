@@ -11,7 +11,6 @@ export interface Refused {
     | "archive-unknown"
     | "backup-refused"
     | "backup-unknown"
-    | "feature-level-low"
     | "following"
     | "member-unsuitable"
     | "not-initialized"
