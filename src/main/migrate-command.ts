@@ -86,7 +86,7 @@ function whatStillRuns({ dataDir, configPath }: MemberPaths): string | null {
   if (postgres === null) return null;
   const supervisor = findLockHolder(statePaths(postgres.dataDir));
   if (supervisor !== null)
-    return `PostgreSQL's supervisor still runs on this host. Stop it, and PostgreSQL with it: 'kill ${supervisor.pid}'`;
+    return `PostgreSQL's supervisor still runs on this host. Stop PostgreSQL with 'pg_ctl stop -D ${postgres.dataDir}', and then the supervisor with 'kill ${supervisor.pid}'`;
   return findServer(postgres.dataDir) === null
     ? null
     : `PostgreSQL still runs on this host. Stop it: 'pg_ctl stop -D ${postgres.dataDir}'`;

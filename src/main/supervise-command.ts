@@ -10,11 +10,14 @@ import {
   restoreTestCommand,
   shutdownSignal,
 } from "../host/this-process.ts";
+import { openLog } from "../logging/open-log.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
 import { majorOfImage } from "../postgres/stock-image.ts";
 import { installationOf } from "../postgres/versions.ts";
 import { parseWatchdogMode, WATCHDOG_MODES } from "../supervisor/failover/watchdog.ts";
+import { awaitMember, mustAwaitMember } from "../supervisor/process/await-member.ts";
 import { ENVIRONMENT_ID_VARIABLE, watchdogInUse } from "../supervisor/process/started-with.ts";
+import { statePaths } from "../supervisor/state-directory.ts";
 import { runSupervisor } from "../supervisor/supervise.ts";
 import { systemClock } from "../system/system-clock.ts";
 
@@ -33,7 +36,16 @@ export async function supervise({
   if (!installation.ok) return fail(installation.error, EXIT_USAGE);
   const mode = parseWatchdogMode(watchdog.mode);
   if (mode === null) return fail(`--watchdog must be one of ${WATCHDOG_MODES.join(", ")}`, EXIT_USAGE);
+  const isInContainer = isContainer || process.pid === 1;
   try {
+    const paths = statePaths(dataDir);
+    if (isInContainer && mustAwaitMember(paths)) {
+      openLog({ supervisor: dataDir }).info("supervisor.awaits-member", {
+        why: "this release is new on this volume. If the member does not start, its log says why",
+      });
+      const isWanted = await awaitMember(socketPath ?? paths.socketFile, shutdownSignal, systemClock);
+      if (!isWanted) return EXIT_OK;
+    }
     await runSupervisor({
       dataDirectory: dataDir,
       binDirectory: installation.value.binDirectory,
@@ -41,7 +53,7 @@ export async function supervise({
       clock: systemClock,
       diskThreadUrl: new URL("./disk-worker.ts", import.meta.url).href,
       shutdown: shutdownSignal,
-      isContainer: isContainer || process.pid === 1,
+      isContainer: isInContainer,
       stopMs: stopSeconds * 1_000,
       startedWith: {
         binDirectory: binDir,

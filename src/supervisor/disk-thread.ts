@@ -28,6 +28,7 @@ import type {
   ToDiskThread,
 } from "./main-thread/thread-protocol.ts";
 import { findServer } from "./postmaster.ts";
+import { recordLevel } from "./process/await-member.ts";
 import { linkGuacamoleExecutable, pathWithGuacamole } from "./process/executable-link.ts";
 import { SupervisorHandover } from "./process/hand-over.ts";
 import { hostTime } from "./process/host-time.ts";
@@ -38,7 +39,12 @@ import { startMember } from "./process/start-member.ts";
 import { SelectedInstallation } from "./programs.ts";
 import { MemberConnections } from "./socket/member-connections.ts";
 import { MESSAGES } from "./socket/messages.ts";
-import { isForMainThread, type SupervisorRequest, type SupervisorResponse } from "./socket/protocol.ts";
+import {
+  CONTAINER_SOCKET_MODE,
+  isForMainThread,
+  type SupervisorRequest,
+  type SupervisorResponse,
+} from "./socket/protocol.ts";
 import {
   createStateDirectory,
   linkChangeOf,
@@ -55,11 +61,6 @@ declare const self: Worker;
  * PostgreSQL load code.
  */
 const HOST_SOCKET_MODE = 0o600;
-/**
- * The mode of the supervisor's socket in a container. The member runs in another container, and connects as a
- * user of the same group.
- */
-const CONTAINER_SOCKET_MODE = 0o660;
 /** The size of the path in `sockaddr_un`, without the terminating zero. */
 const MAX_SOCKET_PATH_BYTES = 107;
 
@@ -198,6 +199,12 @@ async function lockStateDirectory(
     // This error is not fatal, because PostgreSQL needs its supervisor all the more on a full disk. The
     // earlier link, or the rest of `PATH`, may be sufficient.
     log.warn("supervisor.program-not-linked", { message: messageOf(error) });
+  }
+  try {
+    recordLevel(paths);
+  } catch (error) {
+    // Without the record, a container's next supervisor only waits for its member before it starts.
+    log.warn("supervisor.level-not-recorded", { message: messageOf(error) });
   }
   const installation = new SelectedInstallation(found.value);
   const forwarding = settings.isContainer ? ((await log.forwardLogs?.(paths)) ?? null) : null;

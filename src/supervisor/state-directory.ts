@@ -100,6 +100,8 @@ export interface StatePaths {
   readonly promotionFile: string;
   /** The file with the path at which the separate WAL directory was last seen. */
   readonly walDiskFile: string;
+  /** The file with the lowest feature level that the cluster can have (`await-member.ts`). */
+  readonly levelFile: string;
   readonly socketFile: string;
   readonly lockFile: string;
   readonly postgresLogFile: string;
@@ -211,6 +213,7 @@ export function statePaths(configuredDirectory: string): StatePaths {
     confirmedWalFile: inside("confirmed-wal.json"),
     promotionFile: inside("promotion.json"),
     walDiskFile: inside("wal-disk.json"),
+    levelFile: inside("least-level.json"),
     socketFile: inside("supervisor.sock"),
     keptLogsDirectory: inside("kept-logs"),
     lockFile: inside("supervisor.lock"),

@@ -52,11 +52,12 @@ import { LeaseManager } from "./safety/lease-manager.ts";
 import { PromotionRecord } from "./safety/promotion-record.ts";
 import { type DiskThreadKind, HANDLERS, type HandlerComponents, type Handlers } from "./socket/handlers.ts";
 import { MESSAGES } from "./socket/messages.ts";
-import type {
-  SuccessResponse,
-  SupervisorReport,
-  SupervisorRequest,
-  SupervisorResponse,
+import {
+  ABILITY_FLAGS,
+  type SuccessResponse,
+  type SupervisorReport,
+  type SupervisorRequest,
+  type SupervisorResponse,
 } from "./socket/protocol.ts";
 import { RequestRefused, refuseIf, refuseSuperseded, unavailable } from "./socket/refused.ts";
 import { startCommand } from "./start-command.ts";
@@ -642,10 +643,7 @@ export class Supervisor {
       ...this.#restarter.report,
       ...(this.#replayStops.isWaiting ? { awaitsMoment: true } : {}),
       supervisor: { pid: process.pid, release, binDirectory, startedWith },
-      clonesFromBackups: true,
-      knowsSites: true,
-      knowsWalDisk: true,
-      tellsHeadway: true,
+      ...ABILITY_FLAGS,
       ...(headway === null ? {} : { headway }),
       ...(this.#configuration.hasRuleSinceStart ? { hasRule: true } : {}),
       postgresVersion: this.#installation.version,

@@ -28,8 +28,6 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   "src/supervisor/status/connection-limit.ts": ["closeSync", "openSync", "readFileSync", "readdirSync"],
   // `/proc`, too, but for `statSync`, which follows a process into its directory: see `WITHOUT_DISK`.
   "src/system/own-processes.ts": ["readFileSync", "readdirSync", "readlinkSync", "statSync"],
-  // guacamole's own program.
-  "src/supervisor/process/next-release.ts": ["Bun.spawn", "statSync"],
 };
 
 /** What the front may import of `own-processes.ts`. */

@@ -133,6 +133,7 @@ export const LAYERS: readonly Layer[] = [
       "supervisor",
       "postgres",
       "consensus",
+      "migration",
       "peer",
       "store",
       "raft",

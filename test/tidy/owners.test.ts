@@ -17,8 +17,6 @@ const WAYS: readonly Way[] = [
     pattern: /\bBun\.(?:spawn|\$)|\bspawnSync\b|child_process|\{[^}]*(?:\bspawn\b|\$)[^}]*\} from "bun"/,
     owner: "src/system/program.ts",
     exceptions: {
-      "src/supervisor/process/next-release.ts":
-        "the supervisor's front loads no module that can wait for a disk (front.test.ts)",
       "src/api/console/bundle-console.ts": "a macro, which runs only while guacamole is compiled",
       "src/packaging/package-tree.ts": "run by `make package`, and no part of the executable",
     },

@@ -3,7 +3,7 @@ import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { type Fields, object, record, text, wholeNumber } from "../../cluster/messages/fields.ts";
 import { MESSAGES } from "./messages.ts";
-import { type MemberNotice, type SupervisorRequest, unknownKindMessage } from "./protocol.ts";
+import type { MemberNotice, SupervisorRequest } from "./protocol.ts";
 
 const READERS = new Map(Object.entries(MESSAGES).map(([kind, { request }]) => [kind, object(request)]));
 
@@ -52,7 +52,8 @@ const NOTICE_PREFIX = '{"health":';
 function parseRequest(fields: Fields): SupervisorRequest {
   const kind = text(fields["kind"], "kind");
   const read = READERS.get(kind);
-  if (read === undefined) throw new Error(unknownKindMessage(kind));
+  if (read === undefined)
+    throw new Error(`'${kind}' is not a request that this supervisor knows (is it older than the member?)`);
   // The cast is needed because the compiler cannot see that the kind and the reader belong to the same
   // message.
   return { kind, ...read(fields, "request") } as SupervisorRequest;

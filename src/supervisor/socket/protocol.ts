@@ -57,12 +57,10 @@ export function isForMainThread(
 export type Answer<Kind extends MessageKind> = ReturnType<NonNullable<(typeof MESSAGES)[Kind]["answer"]>>;
 
 /**
- * Returns the message with which a supervisor of any release refuses an unknown kind of request. Members
- * compare this exact text, so it must not change.
+ * The mode of the supervisor's socket in a container. The member runs in another container, and connects as a
+ * user of the same group.
  */
-export function unknownKindMessage(kind: string): string {
-  return `'${kind}' is not a request that this supervisor knows (is it older than the member?)`;
-}
+export const CONTAINER_SOCKET_MODE = 0o660;
 
 /** The deadline for an immediate shutdown. PostgreSQL itself kills its child processes after five seconds. */
 export const IMMEDIATE_SHUTDOWN_DEADLINE_MS = 6_000;
@@ -88,23 +86,6 @@ export interface SupervisorReport {
     readonly binDirectory: string;
     readonly startedWith: SupervisorStartSettings;
   };
-  /**
-   * Set if the supervisor supports the field `backup` of a clone request. Older releases omit this flag, and
-   * ignore that field.
-   */
-  readonly clonesFromBackups?: true;
-  /**
-   * Set if the supervisor supports `outside` in an upstream, and `admitsLink`. Older releases omit this flag,
-   * and ignore those fields.
-   */
-  readonly knowsSites?: true;
-  /** Set if the supervisor supports `walDisk`. Older releases omit this flag, and ignore that field. */
-  readonly knowsWalDisk?: true;
-  /**
-   * Set if the supervisor supports `watches` in a `look` request, and `whileAdvancing` in a stop. Older
-   * releases omit this flag, and ignore those fields.
-   */
-  readonly tellsHeadway?: true;
   /**
    * The progress of PostgreSQL's long-running work. Absent unless it was requested with `watches`, or a stop
    * with `whileAdvancing` is in progress.
@@ -307,6 +288,14 @@ export interface SupervisorReport {
   readonly upgrade?: UpgradeReport;
 }
 
+/** A member of the previous release uses these abilities of a supervisor only if its report has their flags. */
+export const ABILITY_FLAGS = {
+  clonesFromBackups: true,
+  knowsSites: true,
+  knowsWalDisk: true,
+  tellsHeadway: true,
+} as const;
+
 /**
  * The fields that change in every report. A `look` request with `since` receives only these fields while the
  * rest of the report is unchanged.
@@ -357,12 +346,7 @@ export type SupervisorErrorCode =
   | "running"
   | "not-running"
   | "program-failed"
-  | "unavailable"
-  /**
-   * The supervisor is of an older release, and does not know the request. The member's client assigns this
-   * code, which is never sent over the socket.
-   */
-  | "unsupported";
+  | "unavailable";
 
 /** The response to a request that was carried out. */
 export type SuccessResponse<Kind extends MessageKind> = {

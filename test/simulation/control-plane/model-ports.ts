@@ -174,7 +174,7 @@ export class ModelSupervisorPort implements SupervisorPort {
       respond({
         ok: true,
         backups: this.#world.backups.list(),
-        look: { ...this.#look(), clonesFromBackups: true },
+        look: this.#look(),
       });
       return;
     }

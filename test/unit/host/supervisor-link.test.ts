@@ -5,7 +5,7 @@ import { dirname, join } from "node:path";
 import type { Clock } from "../../../src/base/clock.ts";
 import { OLDER_RELEASE_REMEDY } from "../../../src/cluster/feature-level.ts";
 import { SupervisorLink } from "../../../src/host/supervisor-link.ts";
-import { whyRunningSupervisorIsUnsupported } from "../../../src/host/unsupported-supervisor.ts";
+import { whyRunningSupervisorIsUnsupported } from "../../../src/supervisor/process/unsupported-supervisor.ts";
 import { LineFraming } from "../../../src/supervisor/socket/line-framing.ts";
 import type { SupervisorRequest } from "../../../src/supervisor/socket/protocol.ts";
 import { patientClock } from "../../support/postgres/postgres-clock.ts";
