@@ -2,7 +2,14 @@
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { TESTED_MAJORS } from "../cluster/members/tested-majors.ts";
-import { normalizeTree, type PackageInputs, run, write, writeTree } from "./package-tree.ts";
+import {
+  normalizeTree,
+  type PackageInputs,
+  readWithIncludes,
+  run,
+  write,
+  writeTree,
+} from "./package-tree.ts";
 
 const MAINTAINER = "guacamole developers <guacamole@localhost>";
 /**
@@ -46,8 +53,8 @@ Description: high availability for PostgreSQL
   // The file in `createcluster.d` is deliberately not a conffile, because dpkg installs conffiles only after
   // PostgreSQL's package has created its default cluster.
   write(join(tree, "DEBIAN/conffiles"), "/etc/needrestart/conf.d/guacamole.conf\n");
-  for (const script of ["postinst", "prerm", "postrm"])
-    write(join(tree, "DEBIAN", script), readDebianFile(script), 0o755);
+  for (const script of ["preinst", "postinst", "prerm", "postrm"])
+    write(join(tree, "DEBIAN", script), readWithIncludes(`debian/${script}`), 0o755);
   normalizeTree(tree);
   run(["dpkg-deb", "--root-owner-group", "-Zgzip", "-z3", "--build", tree, output]);
   rmSync(tree, { recursive: true });

@@ -2,11 +2,11 @@
  * Builds the RPM for Red Hat and related distributions. `rpm/guacamole.spec` contains the package's
  * requirements and scripts.
  */
-import { copyFileSync, mkdtempSync, rmSync } from "node:fs";
+import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { TESTED_MAJORS } from "../cluster/members/tested-majors.ts";
-import { normalizeTree, type PackageInputs, run, writeTree } from "./package-tree.ts";
+import { normalizeTree, type PackageInputs, readWithIncludes, run, writeTree } from "./package-tree.ts";
 
 const ARCHITECTURES: Readonly<Record<string, string>> = { amd64: "x86_64", arm64: "aarch64" };
 /** The name prefixes of the PostgreSQL project's (PGDG) packages, one for each tested major version. */
@@ -33,7 +33,7 @@ export function buildRpmPackage({
     ]);
     normalizeTree(join(buildDirectory, "SOURCES"));
     const spec = join(buildDirectory, "guacamole.spec");
-    copyFileSync(join(import.meta.dir, "rpm/guacamole.spec"), spec);
+    writeFileSync(spec, readWithIncludes("rpm/guacamole.spec"));
     // `_dbpath` gives `rpmbuild` a private database, so that it creates none in the home directory of the
     // user who builds.
     const macros = {

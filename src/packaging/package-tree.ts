@@ -85,3 +85,12 @@ export function run(command: readonly string[], cwd = "."): string {
   if (exitCode !== 0) throw new Error(`${command.join(" ")} ended with ${exitCode}: ${stderr}`);
   return stdout.toString();
 }
+
+/**
+ * Reads a file with scripts of a package, and replaces each line `# include NAME` with that file of
+ * `systemd/`. A script that runs before the package is unpacked cannot call one of the package's files.
+ */
+export function readWithIncludes(path: string): string {
+  const read = (relativePath: string) => readFileSync(join(import.meta.dir, relativePath), "utf8");
+  return read(path).replace(/^# include (\S+)\n/gm, (_, name: string) => read(`systemd/${name}`));
+}

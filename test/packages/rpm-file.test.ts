@@ -48,7 +48,7 @@ describe.skipIf(!hasRpm)(hasRpm ? "the RPM" : "the RPM (the package rpm is not i
   function isInstallableWith(provided: string): boolean {
     const top = mkdtempSync(join(directory, "host-"));
     const tags = ["Name: host", "Version: 1", "Release: 1", "Summary: -", "License: -", "BuildArch: noarch"];
-    const provides = `Provides: /bin/sh, coreutils, glibc = 2.28, systemd, util-linux, ${provided}`;
+    const provides = `Provides: /bin/sh, coreutils, glibc = 2.28, grep, sed, systemd, util-linux, ${provided}`;
     writeFileSync(join(top, "host.spec"), [...tags, provides, "%description", "%files", ""].join("\n"));
     const defined = ["_topdir", "_tmppath", "_dbpath"].flatMap((name) => ["--define", `${name} ${top}`]);
     run(["rpmbuild", "-bb", "--quiet", ...defined, join(top, "host.spec")]);
@@ -128,7 +128,7 @@ describe.skipIf(!hasRpm)(hasRpm ? "the RPM" : "the RPM (the package rpm is not i
   test("has scripts for the shell that name no tool of Debian's, and no macro", () => {
     const scripts = query("--scripts");
     expect(scripts.filter((line) => line.includes(" scriptlet "))).toEqual(
-      ["postinstall", "preuninstall", "postuninstall", "posttrans"].map(
+      ["preinstall", "postinstall", "preuninstall", "postuninstall", "posttrans"].map(
         (name) => `${name} scriptlet (using /bin/sh):`,
       ),
     );

@@ -5,7 +5,9 @@
 import { readFile } from "node:fs/promises";
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
+import { isBeforePreviousRelease } from "../../base/previous-release.ts";
 import { EXIT } from "../../cli/client/exit-code.ts";
+import { OLDER_RELEASE_REMEDY } from "../../cluster/feature-level.ts";
 import { apiAddressIn } from "../../config/kubernetes-config.ts";
 import { decideRollout, type RolloutView } from "../../decision/kubernetes/decide-rollout.ts";
 import {
@@ -35,7 +37,10 @@ interface HookContext {
  */
 const HOOK_CHECKS: Readonly<Record<string, (hook: HookContext) => Promise<string | null>>> = {
   async check(hook) {
-    const refusal = (await whySpecIsRefused(hook)) ?? whyRolloutIsRefused(hook, await readRollout(hook));
+    const refusal =
+      (await whyPodsAreTooOld(hook)) ??
+      (await whySpecIsRefused(hook)) ??
+      whyRolloutIsRefused(hook, await readRollout(hook));
     // The hint is printed now because, with --wait, Helm runs no later hook and prints no notes until the
     // pods are ready.
     if (refusal === null) hook.print(`If the pods do not become ready, ${statusCommand(hook)} says why.`);
@@ -78,6 +83,26 @@ export async function runHelmHook(
   // Helm 4 prints all lines as one quoted string, so the message says how to read them again.
   print(`${refusal}\n'kubectl -n ${namespace} logs job/${name}-${hookName}' shows this again.`);
   return EXIT.refused;
+}
+
+/**
+ * Returns why this release cannot replace the pods one after another, or null. A hook has no token for the
+ * members' API, so it goes by the tags of their images.
+ */
+async function whyPodsAreTooOld({ reader, print }: HookContext): Promise<string | null> {
+  const images = await reader.memberImages().catch((error: unknown) => {
+    print(`The pods' releases are not checked: ${messageOf(error)}.`);
+    return [];
+  });
+  const olderImage = images.find(isImageOfOlderRelease);
+  return olderImage === undefined
+    ? null
+    : `A pod runs ${olderImage}, which cannot work beside this release. ${OLDER_RELEASE_REMEDY}. The value 'recover' stops the pods for that: see docs/reference/kubernetes.md.`;
+}
+
+/** Checks whether the tag of a member's image names a release before the previous one. */
+export function isImageOfOlderRelease(image: string): boolean {
+  return isBeforePreviousRelease(/:([^:/@]+)-sidecar(?:@|$)/.exec(image)?.[1] ?? "");
 }
 
 /**

@@ -21,6 +21,7 @@ interface Pod {
   readonly spec: {
     readonly initContainers?: readonly {
       readonly name: string;
+      readonly image: string;
       readonly env?: readonly { readonly name: string; readonly value?: string }[];
       readonly readinessProbe?: { readonly httpGet?: { readonly path: string; readonly port: number } };
     }[];
@@ -60,6 +61,12 @@ export class HelmReleaseReader {
       isManual: statefulSet.spec.updateStrategy.type === "OnDelete",
       pods: await this.#pods(),
     };
+  }
+
+  /** Returns the image of the member in each pod that exists. */
+  async memberImages(): Promise<readonly string[]> {
+    const pods = await Promise.all(podNamesOf(this.#desiredPods).map((name) => this.#get<Pod>("Pod", name)));
+    return pods.flatMap((pod) => (pod && memberContainerOf(pod)?.image) ?? []);
   }
 
   /** Returns the spec that the members have been given in the chart's Secret, or null if there is none. */

@@ -30,7 +30,8 @@ Requires: util-linux
 Requires: %{servers}
 # The server's package makes the user and the group postgres, and the socket directory at each boot.
 Requires(pre): %{servers}
-Requires(post): coreutils, systemd
+Requires(pre): coreutils, grep, sed, util-linux
+Requires(post): coreutils, systemd, util-linux
 Requires(preun): systemd, util-linux
 Requires(postun): systemd
 # Extensions, pg_amcheck for rehearsals, and in AppStream pg_waldump.
@@ -45,6 +46,10 @@ loses no acknowledged commit, and is run through one API.
 %install
 mkdir -p %{buildroot}
 cp -a %{_sourcedir}/usr %{buildroot}/
+
+%pre
+[ "$1" -gt 1 ] || exit 0
+# include refuse-older-cluster.sh
 
 %post
 # PostgreSQL runs on, whatever happens here: the unit has KillMode=process. $1 is 1 at an installation, and more at an upgrade.
@@ -62,13 +67,18 @@ if [ "$1" -eq 1 ]; then systemctl --quiet --no-reload enable guacamole.service g
 invoke() {
   systemctl "$1" "guacamole$2.service" || echo "guacamole does not start: see 'journalctl -u guacamole$2'" >&2
 }
+# A cluster that needs the migration is not started, because systemd would try that again and again.
+start() {
+  runuser -u postgres -- /usr/bin/guacamole upgrade migrate --check --config "$1" </dev/null >/dev/null || [ $? != 3 ] || return 0
+  invoke start
+}
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload
   if [ "$1" -gt 1 ]; then
     invoke try-restart
     invoke try-restart '@*'
   elif [ -e $file ]; then
-    invoke start
+    start $file
   fi
 fi
 

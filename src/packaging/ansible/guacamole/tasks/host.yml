@@ -28,14 +28,14 @@
 - name: Install the package
   ansible.builtin.import_tasks: package.yml
 
-# Release 0.4.0 refuses the keys first-mode and spec-file.
-- name: Look which release it is
-  ansible.builtin.command: guacamole --version
-  register: guacamole_release
-  check_mode: false
+# The package is accepted beside a stopped cluster, whose member would then fail at each start.
+- name: Refuse to start a member that needs 'guacamole upgrade migrate'
+  ansible.builtin.command: runuser -u postgres -- guacamole upgrade migrate --check
+  register: guacamole_migration
   changed_when: false
-  failed_when: false
-  when: guacamole_config.pooler is defined or guacamole_spec_file != ""
+  # Any other failure is for the later steps to report. The previous release does not know the command.
+  failed_when: guacamole_migration.rc == 3
+  when: guacamole_present.content is defined and not guacamole_was_member and not ansible_check_mode
 
 - name: Copy what guacamole.toml refers to
   ansible.builtin.import_tasks: files.yml

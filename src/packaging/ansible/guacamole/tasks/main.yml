@@ -21,6 +21,28 @@
         guacamole_was_ready: "{{ guacamole_is_ready | bool }}"
         guacamole_cluster_name: "{{ guacamole_config.cluster.name | default('main') }}"
 
+    - name: Ask the member for its release and its cluster's feature level
+      ansible.builtin.command: guacamole {{ item }}
+      loop: [--version, consensus --output json]
+      register: guacamole_installed
+      check_mode: false
+      changed_when: false
+      failed_when: false
+      when: not guacamole_was_bare
+
+    # The package would refuse too, but only when its host's turn has come.
+    - name: Refuse a cluster from before 0.8.0, unless it is to run that release
+      ansible.builtin.fail:
+        msg: >-
+          This cluster has not finished an upgrade to 0.8.0. Nothing was changed. Either run the role with the package of 0.8.0 and then
+          'guacamole upgrade finish', or stop guacamole and PostgreSQL on all hosts, install the new package, and run
+          'guacamole upgrade migrate' on each.
+      when:
+        - not guacamole_was_bare
+        - guacamole_installed.results[1].rc == 0
+        - (guacamole_installed.results[1].stdout | from_json).featureLevel < 10
+        - "'0.8.0' not in guacamole_wanted_release"
+
     - name: Require the files that are to be copied
       ansible.builtin.fail:
         msg: "{{ guacamole_secrets_dir }} lacks {{ guacamole_missing_secrets | join(', ') }}: this host's files name that in /etc/guacamole/secrets"

@@ -1,4 +1,7 @@
 guacamole_package_copy: /var/cache/guacamole{{ guacamole_package_file | splitext | last }}
+# A text with the version that the host has after the run. A package without a version leaves the installed one.
+guacamole_wanted_release: >-
+  {{ guacamole_package_file | basename or (guacamole_package if guacamole_package is search('[0-9]') else guacamole_installed.results[0].stdout) }}
 
 # What the host's files ask for. A key 'program' names one that the owner has brought.
 guacamole_is_debian: "{{ ansible_facts.pkg_mgr == 'apt' }}"

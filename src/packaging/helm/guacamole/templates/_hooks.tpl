@@ -53,7 +53,7 @@ spec:
       containers:
         - name: hook
           {{- include "guacamole.container" (list $root "sidecar") | nindent 10 }}
-          # Only a refusal fails. An image of an earlier release does not know the command.
+          # Only a refusal fails, so that a hook that crashes blocks no repair.
           command: [sh, -c, 'guacamole helm-hook "$@"; [ $? != 3 ]', hook]
           args: {{ list $moment $root.Release.Namespace $root.Release.Name (toString $root.Values.members) (include "guacamole.podHash" $root) | toJson }}
           resources: {{ toJson $root.Values.member.resources }}

@@ -89,7 +89,7 @@ spec:
             - --container
             - --socket=/run/guacamole/supervisor.sock
             - --data-dir=/var/lib/postgresql/guacamole/data
-            # For a SIGTERM that no preStop has come before, and for an image of 0.4.0.
+            # For a SIGTERM that no preStop has come before.
             - --stop-seconds={{ sub .Values.terminationGracePeriodSeconds 10 }}
           resources: {{ toJson .Values.postgres.resources }}
           ports:
@@ -103,20 +103,12 @@ spec:
             preStop:
               exec:
                 command:
-                  - sh
-                  - -c
-                  - |
-                    guacamole shutdown --yes --await-removal --supervisor-socket /run/guacamole/supervisor.sock --seconds {{ sub .Values.terminationGracePeriodSeconds 5 }}
-                    code=$?
-                    [ $code = 2 ] || exit $code
-                    # An image of 0.4.0 has no such command. Its supervisor stops PostgreSQL at SIGTERM.
-                    guacamole member await-removal
-                    for pause in 2 4 8 0; do
-                      guacamole switchover --if-here && exit
-                      [ $? = 4 ] && exit
-                      sleep $pause
-                    done
-                    exit 1
+                  - guacamole
+                  - shutdown
+                  - --yes
+                  - --await-removal
+                  - --supervisor-socket=/run/guacamole/supervisor.sock
+                  - --seconds={{ sub .Values.terminationGracePeriodSeconds 5 }}
           volumeMounts:
             {{- include "guacamole.sharedMounts" . | nindent 12 }}
             - { name: shm, mountPath: /dev/shm }
