@@ -14,7 +14,7 @@ import {
 import { InstalledBinary } from "../../support/releases/installed-binary.ts";
 import { releasedBinary } from "../../support/releases/released-binary.ts";
 import { RELEASE_0_6_0, whyNoHistory } from "../../support/releases/releases.ts";
-import { moveMembers } from "../../support/releases/upgrade-steps.ts";
+import { migrateAndStart, stopHost } from "../../support/releases/upgrade-steps.ts";
 import { testedBinary } from "../../support/tested-binary.ts";
 
 const RULES = "host all former all reject\nhost all all 127.0.0.1/32 scram-sha-256\n";
@@ -118,7 +118,9 @@ describeLife(
       await initializeWithRules(life);
       const open = life.cluster.member("m2");
       await life.until("the fault shows", async () => admittedOn(life, open) === "app,former");
-      await moveMembers(life, installed, null, life.cluster.members);
+      for (const member of life.cluster.members) await stopHost(life, member);
+      await migrateAndStart(life, installed);
+      await life.untilWhole();
       await untilAllAdmit(life, "app");
       await life.seen("no warning is left", ({ warnings }) =>
         warnings.every(({ code }) => code !== "rules-not-in-force"),

@@ -7,6 +7,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { RolesDocument } from "../../../src/api/roles/role-documents.ts";
 import { SCRAM_ITERATIONS, scramVerifier } from "../../../src/base/scram.ts";
+import { OLDEST_LEVEL } from "../../../src/cluster/feature-level.ts";
 import type { LocalCluster } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
 import { InstalledBinary } from "../../support/releases/installed-binary.ts";
@@ -19,7 +20,7 @@ import {
   type Release,
   whyNoHistory,
 } from "../../support/releases/releases.ts";
-import { commandOf, moveMembers } from "../../support/releases/upgrade-steps.ts";
+import { commandOf, migrateAndStart, moveMembers, stopHost } from "../../support/releases/upgrade-steps.ts";
 import { bareEnvironment, testedBinary } from "../../support/tested-binary.ts";
 
 const installed = new InstalledBinary(testedBinary());
@@ -71,6 +72,7 @@ async function passwordInFile(life: ClusterLife, { featureLevel }: Release, role
 for (const release of chosenReleases(RELEASES)) {
   const passwords = new Map(Object.keys(ROLES).map((name) => [name, `first-of-${name}`]));
   const files = { original: "", exported: "" };
+  const isRolled = release.featureLevel >= OLDEST_LEVEL;
 
   async function rotate(life: ClusterLife, role: string, overlapSeconds: number): Promise<void> {
     const password = `password-${crypto.randomUUID()}`;
@@ -124,7 +126,12 @@ for (const release of chosenReleases(RELEASES)) {
       });
 
       part("log in as before after the upgrade, unless an operator has locked them", async (life) => {
-        await moveMembers(life, installed, null, life.cluster.members);
+        if (isRolled) await moveMembers(life, installed, null, life.cluster.members);
+        else {
+          await stopHost(life, life.cluster.member("m1"));
+          await migrateAndStart(life, installed);
+          await life.untilWhole();
+        }
         await expectOpen(life, OPEN);
       });
 
@@ -133,6 +140,7 @@ for (const release of chosenReleases(RELEASES)) {
         async (life) => {
           await life.command("apply", "-f", files.exported);
           await expectOpen(life, OPEN);
+          if (!isRolled) return;
           await life.command("upgrade", "finish");
           await life.command("apply", "-f", files.exported);
           await expectOpen(life, OPEN);
