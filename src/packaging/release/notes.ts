@@ -2,7 +2,7 @@
 import { semanticVersion } from "../released-names.ts";
 
 export interface Release {
-  /** The version of the packages: `0.6.0`, or one with a tilde for a trial or a commit without the tag. */
+  /** The version of the packages: `0.9.0`, or one with a tilde for a trial or a commit without the tag. */
   readonly version: string;
   readonly commit: string;
   /** The URL at which the release's directory is served, without a slash at its end. */
