@@ -1,11 +1,9 @@
 /** Implements `guacamole upgrade migrate`, which works on the files of a stopped member. */
-import "reflect-metadata";
 import { resolve } from "node:path";
 import type { LogIndex } from "../base/ids.ts";
 import { err, ok, type Result } from "../base/result.ts";
-import type { MigrationResult } from "../cli/members/migrate-command.ts";
+import type { MigrationResult } from "../cli/members/migration-ports.ts";
 import type { MemberPaths } from "../cli/members/recover-ports.ts";
-import { OLDEST_LEVEL } from "../cluster/feature-level.ts";
 import { type ClusterState, memberName } from "../cluster/state.ts";
 import { loadMemberConfig } from "../config/config-file.ts";
 import { peersOf } from "../consensus/peer-list.ts";
@@ -13,7 +11,7 @@ import { catchStorageErrors, withDataLock } from "../host/data-lock.ts";
 import { runsThisRelease } from "../migration/ask-members.ts";
 import { migrateStore, readUnappliedCommands } from "../migration/migrate-store.ts";
 import { whyNotMigrated } from "../migration/obstacles.ts";
-import { releaseOf, requireSupportedLevel } from "../migration/supported-store.ts";
+import { needsMigration, releaseOf, requireSupportedLevel } from "../migration/supported-store.ts";
 import { whyUnreadable } from "../recovery/recover-command.ts";
 import type { StoreIdentity } from "../store/identity.ts";
 import { storePaths } from "../store/marker.ts";
@@ -40,11 +38,11 @@ export async function migrate(paths: MemberPaths): Promise<Result<MigrationResul
   const { dataDir } = paths;
   const { database } = storePaths(dataDir);
   const level = await catchStorageErrors(() => ok(readStoredLevel(database)));
-  if (level.ok && (level.value === null || level.value >= OLDEST_LEVEL)) return ok(NOT_NEEDED);
+  if (level.ok && !needsMigration(level.value)) return ok(NOT_NEEDED);
   return withDataLock(dataDir, async () => {
     const { identity, state, applied, flaws } = inspectStore(database);
     if (identity === null || flaws.length > 0) return err(whyUnreadable(database, flaws));
-    if (state === null || applied === null || state.featureLevel >= OLDEST_LEVEL) return ok(NOT_NEEDED);
+    if (state === null || applied === null || !needsMigration(state.featureLevel)) return ok(NOT_NEEDED);
     const members = await askMembers(dataDir, identity, state, applied);
     const answers = members.flatMap(({ name, runsThisRelease }) =>
       runsThisRelease === null ? [] : [{ name, runsThisRelease }],
@@ -85,9 +83,11 @@ function whatStillRuns({ dataDir, configPath }: MemberPaths): string | null {
   const { postgres } = config.value;
   if (postgres === null) return null;
   const supervisor = findLockHolder(statePaths(postgres.dataDir));
-  if (supervisor !== null)
-    return `PostgreSQL's supervisor still runs on this host. Stop PostgreSQL with 'pg_ctl stop -D ${postgres.dataDir}', and then the supervisor with 'kill ${supervisor.pid}'`;
-  return findServer(postgres.dataDir) === null
-    ? null
-    : `PostgreSQL still runs on this host. Stop it: 'pg_ctl stop -D ${postgres.dataDir}'`;
+  // The supervisor goes first, because it could start PostgreSQL again.
+  const commands = [
+    ...(supervisor === null ? [] : [`'kill ${supervisor.pid}'`]),
+    ...(findServer(postgres.dataDir) === null ? [] : [`'pg_ctl stop -D ${postgres.dataDir}'`]),
+  ];
+  if (commands.length === 0) return null;
+  return `PostgreSQL or its supervisor still runs on this host. Run ${commands.join(" and then ")}`;
 }

@@ -18,6 +18,11 @@ export function releaseOf(level: number): string {
   return RELEASES[level] ?? `feature level ${level}`;
 }
 
+/** @param level null if the member has no cluster state. */
+export function needsMigration(level: number | null): boolean {
+  return level !== null && level < OLDEST_LEVEL;
+}
+
 /**
  * Reads the member's stored level, and writes nothing. A store that cannot be read passes, because opening it
  * reports the damage with its remedy, and checks the level again.
@@ -39,7 +44,7 @@ export function requireSupportedStore(dataDirectory: string): void {
  * @throws {StoreError} if a store of that level needs the migration.
  */
 export function requireSupportedLevel(level: number | null, dataDirectory: string): void {
-  if (level === null || level >= OLDEST_LEVEL) return;
+  if (level === null || !needsMigration(level)) return;
   throw new StoreError(
     `the cluster state in ${dataDirectory} has the format of guacamole ${releaseOf(level)}, which this release must migrate before it can run. Nothing was changed, so the former release can be put back. ${OLDER_RELEASE_REMEDY}`,
   );

@@ -8,7 +8,7 @@ import { apply } from "../cluster/apply.ts";
 import type { Change, Command } from "../cluster/command.ts";
 import { encodeCommand } from "../cluster/command-codec.ts";
 import { commonNameOf } from "../cluster/identity/common-name.ts";
-import { recoveryChanges } from "../cluster/members/recover-group.ts";
+import { recoveryChange } from "../cluster/members/recover-group.ts";
 import { countDeclared } from "../cluster/roles/declared.ts";
 import type { TimelineLineage } from "../cluster/safety/epoch-state.ts";
 import type { ClusterState } from "../cluster/state.ts";
@@ -87,7 +87,7 @@ export async function prepareRecoveredMembership(
     state = after;
     commands.push(command);
   };
-  recoveryChanges(before, isDrill ? { ...request, isDrill } : request).forEach(applyChange);
+  applyChange(recoveryChange(before, isDrill ? { ...request, isDrill } : request));
   reportOnlyDriftChanges(state).forEach(applyChange);
   const { csrPem, privateKeyPem } = await createKeyAndRequest(commonNameOf(memberId));
   const subject = { memberId, name: config.name, hosts: certificateHostsOf(config), clusterId };

@@ -21,7 +21,7 @@ import { apply } from "../cluster/apply.ts";
 import type { Command } from "../cluster/command.ts";
 import { encodeCommand } from "../cluster/command-codec.ts";
 import { commonNameOf } from "../cluster/identity/common-name.ts";
-import { recoveryChanges } from "../cluster/members/recover-group.ts";
+import { recoveryChange } from "../cluster/members/recover-group.ts";
 import { delayOf } from "../cluster/replication/delays.ts";
 import { type ClusterState, memberById, memberByName, memberName } from "../cluster/state.ts";
 import { deleteReplacementRecord } from "../consensus/removal-record.ts";
@@ -247,7 +247,7 @@ function dryRunRecovery(request: NewGroupRequest, clusterId: ClusterId): Result<
 }
 
 /**
- * Applies the recovery's commands to the state in memory, so that a refusal is detected before anything is
+ * Applies the recovery's command to the state in memory, so that a refusal is detected before anything is
  * written.
  */
 function applyRecoveryInMemory(
@@ -261,7 +261,7 @@ function applyRecoveryInMemory(
   const data = inspectSurvivingData(request, systemIdentifierOn(before, memberId));
   const atMs = systemClock.wallMs();
   const promisedEpoch = data?.promises.newestEpoch ?? 0;
-  const changes = recoveryChanges(before, {
+  const change = recoveryChange(before, {
     clusterId,
     memberId,
     makePrimary,
@@ -269,25 +269,21 @@ function applyRecoveryInMemory(
     promisedEpoch,
     former,
   });
-  const commands = changes.map((change): Command => ({ id: newId(), atMs, by: "offline", change }));
-  let state = before;
-  for (const command of commands) {
-    const { state: after, outcome, error } = apply(state, command);
-    if (error !== undefined) throw error;
-    if (!outcome.ok && (outcome.code === "following" || outcome.code === "site-ceded"))
-      return err(
-        "a primary elsewhere may accept writes. Nothing was changed. Recover without --make-primary, start guacamole, and run 'guacamole site promote', which says what would be lost",
-      );
-    if (!outcome.ok || after === null)
-      return err("this member cannot become primary: it has no PostgreSQL, or there was no primary yet");
-    state = after;
-  }
+  const command: Command = { id: newId(), atMs, by: "offline", change };
+  const { state, outcome, error } = apply(before, command);
+  if (error !== undefined) throw error;
+  if (!outcome.ok && (outcome.code === "following" || outcome.code === "site-ceded"))
+    return err(
+      "a primary elsewhere may accept writes. Nothing was changed. Recover without --make-primary, start guacamole, and run 'guacamole site promote', which says what would be lost",
+    );
+  if (!outcome.ok || state === null)
+    return err("this member cannot become primary: it has no PostgreSQL, or there was no primary yet");
   if (makePrimary && data?.problem != null) {
     return err(
       `this member cannot become primary: ${data.problem}. Nothing was changed. Recover on another host. Or restore a backup of PostgreSQL's data here, run this command again, start guacamole, and run 'guacamole restore adopt NAME'`,
     );
   }
-  return ok({ state, entries: commands.map((command) => encodeCommand(command)), data });
+  return ok({ state, entries: [encodeCommand(command)], data });
 }
 
 /**

@@ -12,6 +12,7 @@ const ALLOWED: readonly string[] = [
   "src/cluster/command-codec.ts",
   "src/store/snapshot-file.ts",
   "src/store/state-machine.ts",
+  "src/store/state-parts.ts",
   "src/store/state-row.ts",
   // Reads the line that this process has just written, and writing to the log must not fail.
   "src/logging/text-line.ts",

@@ -1,27 +1,8 @@
-import type { Result } from "../../base/result.ts";
 import { printResult } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import { dataDirCommand, memberPathsOf, unwrap } from "./offline-command.ts";
-import type { MemberPaths } from "./recover-ports.ts";
-
-export interface MigrationResult {
-  /** Null if this host needed no migration. */
-  readonly migrated: {
-    readonly member: string;
-    /** The release whose format the store had. */
-    readonly from: string;
-    /** The path of the copy of the old store. */
-    readonly copy: string;
-    /** The other members that did not answer. They are stopped, or cannot be reached from this host. */
-    readonly silentMembers: readonly string[];
-  } | null;
-}
-
-export interface MigrationPorts {
-  check(paths: MemberPaths): Promise<Result<MigrationResult, string>>;
-  run(paths: MemberPaths): Promise<Result<MigrationResult, string>>;
-}
+import type { MigrationResult } from "./migration-ports.ts";
 
 /** `guacamole upgrade migrate` */
 export function migrateCommand(ports: CliPorts) {

@@ -8,7 +8,7 @@ import type { Generation } from "../../base/ids.ts";
 import type { ApplyResult, ChangeOf } from "../applied.ts";
 import { accept, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
-import { FEATURE_LEVEL } from "../feature-level.ts";
+import { FEATURE_LEVEL, OLDEST_LEVEL } from "../feature-level.ts";
 import { admitOperation } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
 import { droppedSlotsAtInitialization } from "../replication/apply-slots.ts";
@@ -17,6 +17,7 @@ import { memberById, memberName } from "../state.ts";
 
 /** Creates the initial cluster state. `form` is the first command of every Raft log. */
 export function applyFormCluster(command: Command, change: ChangeOf<"form">): ApplyResult {
+  assert(change.featureLevel >= OLDEST_LEVEL, "only a snapshot brings a member the state of an older log");
   const state: ClusterState = {
     clusterId: change.clusterId,
     name: change.name,

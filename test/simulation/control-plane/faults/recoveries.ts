@@ -5,7 +5,7 @@
 import type { MemberId } from "../../../../src/base/ids.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
-import { recoveryChanges } from "../../../../src/cluster/members/recover-group.ts";
+import { recoveryChange } from "../../../../src/cluster/members/recover-group.ts";
 import { type ClusterState, memberById } from "../../../../src/cluster/state.ts";
 import { member } from "../../../support/situation.ts";
 import type { Group } from "../group.ts";
@@ -80,15 +80,9 @@ export class Recoveries {
     this.#former = [...this.#former, ...others];
     if (world.chance.is(0.3)) this.#switches.powerOff(host);
     else this.#switches.killMember(host);
-    const state = this.#changes(host, from, makePrimary).reduce((before, change) => {
-      const { state: after, outcome } = apply(before, {
-        id: world.newCommandId(),
-        atMs: 0,
-        by: "offline",
-        change,
-      });
-      return outcome.ok && after !== null ? after : world.broken("F8", `${change.kind} is refused`);
-    }, from);
+    const change = this.#change(host, from, makePrimary);
+    const { state: after, outcome } = apply(from, { id: world.newCommandId(), atMs: 0, by: "offline", change });
+    const state = outcome.ok && after !== null ? after : world.broken("F8", `${change.kind} is refused`);
     this.#invariants.recovered(host);
     this.#group.beginAnew(host, state);
     host.certificates = admitted(state);
@@ -98,13 +92,13 @@ export class Recoveries {
     world.note(`${host.name} is recovered ${how}, from epoch ${from.reign.epoch} to ${state.epochFloor}`);
   }
 
-  #changes(host: Host, from: ClusterState, makePrimary: boolean): readonly Change[] {
+  #change(host: Host, from: ClusterState, makePrimary: boolean): Change {
     const { chance, nowMs, sabotage } = this.#world;
     const request = { clusterId: from.clusterId, memberId: host.id, makePrimary };
-    if (sabotage === "recover-in-the-old-epoch") return [{ kind: "recover-group", ...request }];
+    if (sabotage === "recover-in-the-old-epoch") return { kind: "recover-group", ...request };
     // The command does not always find the supervisor's files.
     const promisedEpoch = chance.is(0.5) ? host.supervisor.promises.newestEpoch : 0;
-    return recoveryChanges(from, { ...request, wallMs: TODAY_MS + nowMs, promisedEpoch });
+    return recoveryChange(from, { ...request, wallMs: TODAY_MS + nowMs, promisedEpoch });
   }
 
   run(): void {

@@ -5,7 +5,7 @@ import { apply } from "../../../../src/cluster/apply.ts";
 import { settingsForbiddenInDrill } from "../../../../src/cluster/backup/drill.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import type { Member } from "../../../../src/cluster/member.ts";
-import { recoveryChanges } from "../../../../src/cluster/members/recover-group.ts";
+import { recoveryChange } from "../../../../src/cluster/members/recover-group.ts";
 import { parametersOf } from "../../../../src/cluster/parameters/parameters.ts";
 import { type Link, NO_SITE_DECISIONS } from "../../../../src/cluster/site/link.ts";
 import type { ClusterSpec } from "../../../../src/cluster/spec/spec.ts";
@@ -39,7 +39,7 @@ const applied = (state: ClusterState, change: Change) =>
 function fromBackup(drill: { readonly isDrill?: true }): ClusterState {
   const before = { ...BARE, spec: SPEC, link: LINK, tokens: [token("ci"), token("ended", AT_MS)] };
   const member = { ...(BARE.members[0] as Member), id: id("m4"), name: "m4" };
-  const changes = recoveryChanges(before, {
+  const change = recoveryChange(before, {
     clusterId: "00000000-0000-4000-8000-00000000d2d2" as ClusterId,
     memberId: member.id,
     makePrimary: true,
@@ -48,7 +48,7 @@ function fromBackup(drill: { readonly isDrill?: true }): ClusterState {
     newcomer: { member, history: { timeline: timeline(1), ancestors: [] } },
     ...drill,
   });
-  return changes.reduce<ClusterState>((state, change) => applied(state, change).state ?? state, before);
+  return applied(before, change).state ?? before;
 }
 
 const DRILL = fromBackup({ isDrill: true });

@@ -9,7 +9,7 @@ import {
   type NoticeVerdict,
   type ReplacementNotice,
 } from "../../../../src/cluster/members/former-clusters.ts";
-import { type RecoveryRequest, recoveryChanges } from "../../../../src/cluster/members/recover-group.ts";
+import { type RecoveryRequest, recoveryChange } from "../../../../src/cluster/members/recover-group.ts";
 import type { TimelineLineage } from "../../../../src/cluster/safety/epoch-state.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { clusterState, id, timeline } from "../../../support/situation.ts";
@@ -31,7 +31,7 @@ function applied(state: ClusterState, change: Change): ClusterState {
 function recovered(state: ClusterState, more: Partial<RecoveryRequest> = {}): ClusterState {
   const clusterId = crypto.randomUUID() as ClusterId;
   const request = { clusterId, memberId: id("m2"), makePrimary: true, wallMs: AT_MS, promisedEpoch: 0 };
-  return recoveryChanges(state, { ...request, ...more }).reduce(applied, state);
+  return applied(state, recoveryChange(state, { ...request, ...more }));
 }
 
 function fromBackup(state: ClusterState, former: RecoveryRequest["former"] = {}): ClusterState {

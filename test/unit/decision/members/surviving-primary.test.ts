@@ -5,7 +5,7 @@ import type { ClusterId } from "../../../../src/base/ids.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import { DEFAULT_TAGS } from "../../../../src/cluster/member.ts";
-import { type RecoveryRequest, recoveryChanges } from "../../../../src/cluster/members/recover-group.ts";
+import { type RecoveryRequest, recoveryChange } from "../../../../src/cluster/members/recover-group.ts";
 import type { FencingState, PostgresStatus } from "../../../../src/cluster/observation.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
@@ -39,10 +39,7 @@ function after(state: ClusterState, change: Change): ClusterState {
 
 function recovered(state: ClusterState, request: Partial<RecoveryRequest> = {}): ClusterState {
   const usual = { clusterId: "new" as ClusterId, memberId: id("m1"), makePrimary: false };
-  return recoveryChanges(state, { ...usual, wallMs: NOW_MS, promisedEpoch: 0, ...request }).reduce(
-    after,
-    state,
-  );
+  return after(state, recoveryChange(state, { ...usual, wallMs: NOW_MS, promisedEpoch: 0, ...request }));
 }
 
 const decide = (state: ClusterState, m1: Seen) =>
