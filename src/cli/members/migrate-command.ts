@@ -1,8 +1,8 @@
 import { printResult } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
-import { dataDirCommand, memberPathsOf, unwrap } from "./offline-command.ts";
 import type { MigrationResult } from "./migration-ports.ts";
+import { dataDirCommand, memberPathsOf, unwrap } from "./offline-command.ts";
 
 /** `guacamole upgrade migrate` */
 export function migrateCommand(ports: CliPorts) {

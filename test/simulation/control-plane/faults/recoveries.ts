@@ -81,7 +81,12 @@ export class Recoveries {
     if (world.chance.is(0.3)) this.#switches.powerOff(host);
     else this.#switches.killMember(host);
     const change = this.#change(host, from, makePrimary);
-    const { state: after, outcome } = apply(from, { id: world.newCommandId(), atMs: 0, by: "offline", change });
+    const { state: after, outcome } = apply(from, {
+      id: world.newCommandId(),
+      atMs: 0,
+      by: "offline",
+      change,
+    });
     const state = outcome.ok && after !== null ? after : world.broken("F8", `${change.kind} is refused`);
     this.#invariants.recovered(host);
     this.#group.beginAnew(host, state);
