@@ -233,8 +233,7 @@ export async function stopPostgresOfRemovedMember(
     log.info("member.retired", { postgres: answer.ok ? "stopped" : answer.message });
     // A temporary copy is closed now, because no command could close it on a removed member later.
     const closed = await supervisor.request({ kind: "close-look-back" });
-    if (!closed.ok)
-      log.warn("copy.not-removed", { problem: closed.message });
+    if (!closed.ok) log.warn("copy.not-removed", { problem: closed.message });
   } catch (error) {
     log.info("member.retired", { postgres: messageOf(error) });
   }

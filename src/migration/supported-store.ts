@@ -46,6 +46,6 @@ export function requireSupportedStore(dataDirectory: string): void {
 export function requireSupportedLevel(level: number | null, dataDirectory: string): void {
   if (level === null || !needsMigration(level)) return;
   throw new StoreError(
-    `the cluster state in ${dataDirectory} has the format of guacamole ${releaseOf(level)}, which this release must migrate before it can run. Nothing was changed, so the former release can be put back. ${OLDER_RELEASE_REMEDY}`,
+    `the cluster state in ${dataDirectory} has the format of guacamole ${releaseOf(level)}, which this release must migrate before it can run. Nothing was changed, so the former release can be put back. ${OLDER_RELEASE_REMEDY}. If the other members are migrated already, stop and migrate only this host`,
   );
 }

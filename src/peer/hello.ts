@@ -92,4 +92,4 @@ export function whyHelloRefused(hello: Hello, ownHello: Hello, peerId: MemberId)
   return null;
 }
 
-export const OLDER_MEMBER_REFUSAL = `it runs a release that is too old for this cluster: install this release there. A stored state from before the previous release needs one more step. ${OLDER_RELEASE_REMEDY}`;
+export const OLDER_MEMBER_REFUSAL = `it runs a release that is too old for this cluster: install this release there, and migrate that host if it asks for that. A whole cluster from before the previous release has two ways. ${OLDER_RELEASE_REMEDY}`;

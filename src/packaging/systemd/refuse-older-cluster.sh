@@ -38,8 +38,8 @@ for config in $main /etc/guacamole/clusters/*.toml; do
   cat >&2 <<END
 guacamole: the cluster of $config has not finished an upgrade to 0.8.0, so this release cannot run it. Nothing was changed.
 Either upgrade every member to 0.8.0 first and run 'guacamole upgrade finish', or stop guacamole, PostgreSQL and its supervisor on all
-hosts, install this package again, and run 'guacamole upgrade migrate' on each. The steps are in docs/reference/systemd-and-containers.md
-of this release, under "Upgrading from before 0.8.0".
+hosts, install this package again, and run 'guacamole upgrade migrate' on each. The steps are in this release's
+docs/upgrade-notes.md.
 END
   exit 1
 done

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
-import type { Epoch, Lsn } from "../../../src/base/ids.ts";
+import type { Epoch } from "../../../src/base/ids.ts";
+import type { Lsn } from "../../../src/base/lsn.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import { FEATURE_LEVEL, isUnderstoodByAll, OLDEST_LEVEL } from "../../../src/cluster/feature-level.ts";

@@ -1077,9 +1077,7 @@ describe("changed parameters", () => {
 
   test("that are in the files already change nothing", () => {
     const same = followsWith({ parameters: { work_mem: "1MB" } });
-    const plan = decideMember(
-      view(standby(), clusterState({ spec }), { settingsHash: same }),
-    );
+    const plan = decideMember(view(standby(), clusterState({ spec }), { settingsHash: same }));
     expect(say(plan)).toBe("streaming");
   });
 });

@@ -372,7 +372,7 @@ describe("restoring a group from a backup", () => {
         clusterId: NEXT,
         memberId: M9,
         followUp,
-        rules: { apply, migrate: (state) => state },
+        rules: { apply, migrate: (state: ClusterState) => state },
       };
       const restored = restoreGroup(request);
       expect(restored).toMatchObject({
@@ -410,7 +410,7 @@ describe("restoring a group from a backup", () => {
         clusterId: NEXT,
         memberId: M9,
         followUp,
-        rules: { ...RULES, migrate: (state) => state },
+        rules: { ...RULES, migrate: (state: ClusterState) => state },
       };
       expect(() => restoreGroup(request)).toThrow(wording("snapshot-is-damaged-fetch"));
       expect(readdirSync(target)).toEqual([]);
