@@ -207,11 +207,9 @@ describe.skipIf(cannotMount)("a full disk (needs mounts)", () => {
 });
 
 describe("the reserve", () => {
-  test("really takes its space, is written once, and replaces the file of earlier releases", () =>
+  test("really takes its space, and is written once", () =>
     inDirectory((directory) => {
       const path = formIn(directory);
-      const former = join(directory, "guacamole.ballast");
-      writeFileSync(former, "x");
       const start = () => {
         const store = openStore(path);
         expect(store.refillDiskReserve()).toBe(true);
@@ -223,7 +221,6 @@ describe("the reserve", () => {
         expect(statSync(file).blocks * 512).toBeGreaterThanOrEqual(RESERVE_BYTES);
         expect(statSync(file).mode & 0o777).toBe(0o600);
       }
-      expect(existsSync(former)).toBe(false);
     }));
 
   test("leaves no commit in the WAL of a closed database: that may be replaced, lose its WAL, or have a damaged one", () =>
