@@ -1,14 +1,11 @@
-/** `test/fixtures/release-VERSION`. Only that release's own code writes it, under `make record-release`. `make record` never does. */
+/** `test/fixtures/release-VERSION`. Only the code of released versions writes it, under `make record-release`. `make record` never does. */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type RecordedLog, readRecordedLog } from "../first-release/recorded-log.ts";
 import { ROOT } from "../source-tree.ts";
-import { RELEASE_0_4_0, type Release, releasesFrom } from "./releases.ts";
+import type { Release } from "./releases.ts";
 
 export const IS_RECORDING = process.env["RECORD_RELEASE"] === "1";
-
-/** The releases whose supervisors are recorded. */
-export const RECORDED_RELEASES = releasesFrom(RELEASE_0_4_0);
 
 export function fixturePathOf({ version }: Release, name: string): string {
   return join(ROOT, `test/fixtures/release-${version}`, name);
