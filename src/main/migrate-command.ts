@@ -8,7 +8,7 @@ import { type ClusterState, memberName } from "../cluster/state.ts";
 import { loadMemberConfig } from "../config/config-file.ts";
 import { peersOf } from "../consensus/peer-list.ts";
 import { catchStorageErrors, withDataLock } from "../host/data-lock.ts";
-import { runsThisRelease } from "../migration/ask-members.ts";
+import { helloOfMember } from "../migration/ask-members.ts";
 import { migrateStore, readUnappliedCommands } from "../migration/migrate-store.ts";
 import { whyNotMigrated } from "../migration/obstacles.ts";
 import { needsMigration, releaseOf, requireSupportedLevel } from "../migration/supported-store.ts";
@@ -24,13 +24,15 @@ import { statePaths } from "../supervisor/state-directory.ts";
 import { systemClock } from "../system/system-clock.ts";
 import { newId } from "../system/system-random.ts";
 
-const NOT_NEEDED: MigrationResult = { migrated: null };
+const notNeeded = (dataDir: string, level: number | null): Result<MigrationResult, string> =>
+  ok({ dataDir, hasState: level !== null, migrated: null });
 
 /** Fails with the two ways if this host needs the migration. Changes nothing, also while a member runs. */
 export function checkMigration({ dataDir }: MemberPaths): Promise<Result<MigrationResult, string>> {
   return catchStorageErrors(() => {
-    requireSupportedLevel(readStoredLevel(storePaths(dataDir).database), dataDir);
-    return ok(NOT_NEEDED);
+    const level = readStoredLevel(storePaths(dataDir).database);
+    requireSupportedLevel(level, dataDir);
+    return notNeeded(dataDir, level);
   });
 }
 
@@ -38,28 +40,26 @@ export async function migrate(paths: MemberPaths): Promise<Result<MigrationResul
   const { dataDir } = paths;
   const { database } = storePaths(dataDir);
   const level = await catchStorageErrors(() => ok(readStoredLevel(database)));
-  if (level.ok && !needsMigration(level.value)) return ok(NOT_NEEDED);
+  if (level.ok && !needsMigration(level.value)) return notNeeded(dataDir, level.value);
   return withDataLock(dataDir, async () => {
-    const { identity, state, applied, flaws } = inspectStore(database);
+    const { identity, state, applied, last, flaws } = inspectStore(database);
     if (identity === null || flaws.length > 0) return err(whyUnreadable(database, flaws));
-    if (state === null || applied === null || !needsMigration(state.featureLevel)) return ok(NOT_NEEDED);
+    if (state === null || applied === null || last === null || !needsMigration(state.featureLevel))
+      return notNeeded(dataDir, state?.featureLevel ?? null);
     const members = await askMembers(dataDir, identity, state, applied);
-    const answers = members.flatMap(({ name, runsThisRelease }) =>
-      runsThisRelease === null ? [] : [{ name, runsThisRelease }],
-    );
+    const answers = members.flatMap(({ name, hello }) => (hello === null ? [] : [{ ...hello, name }]));
     const stamp = { id: newId(), atMs: systemClock.wallMs() };
     const unapplied = readUnappliedCommands(database);
-    const obstacle = whyNotMigrated({ state, unapplied, answers }, stamp) ?? whatStillRuns(paths);
+    const obstacle =
+      whyNotMigrated({ state, unapplied, lastIndex: last.index, answers }, stamp) ?? whatStillRuns(paths);
     if (obstacle !== null) return err(`${obstacle}. Nothing was changed`);
     const migrated = {
       member: memberName(state, identity.memberId),
       from: releaseOf(state.featureLevel),
       copy: migrateStore(database, state, stamp),
-      silentMembers: members
-        .filter(({ runsThisRelease }) => runsThisRelease === null)
-        .map(({ name }) => name),
+      silentMembers: members.filter(({ hello }) => hello === null).map(({ name }) => name),
     };
-    return ok({ migrated });
+    return ok({ dataDir, hasState: true, migrated });
   });
 }
 
@@ -68,7 +68,7 @@ function askMembers(dataDir: string, identity: StoreIdentity, state: ClusterStat
   return Promise.all(
     peersOf(identity, state, applied).map(async (peer) => ({
       name: memberName(state, peer.id),
-      runsThisRelease: await runsThisRelease(peer, identity, { cert, key, ca }),
+      hello: await helloOfMember(peer, identity, { cert, key, ca }),
     })),
   );
 }

@@ -1,6 +1,5 @@
-/** Finds out which of the other members are running, and whether they run this release. */
+/** Finds out which of the other members are running, and what they run. */
 import type { MemberId } from "../base/ids.ts";
-import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
 import { DEFAULT_CONNECTION_LIMITS } from "../peer/connection.ts";
 import { dialMember } from "../peer/dial-member.ts";
 import { type Hello, helloOf } from "../peer/hello.ts";
@@ -10,12 +9,12 @@ import type { StoreIdentity } from "../store/identity.ts";
 const DEADLINE_MS = 3_000;
 
 /** Resolves to null if the member does not answer. */
-export async function runsThisRelease(
+export function helloOfMember(
   member: { readonly id: MemberId; readonly address: string },
   self: StoreIdentity,
   credentials: Credentials,
-): Promise<boolean | null> {
-  const hello = await new Promise<Hello | null>((resolve) => {
+): Promise<Hello | null> {
+  return new Promise<Hello | null>((resolve) => {
     const ignore = () => undefined;
     dialMember({
       id: member.id,
@@ -40,5 +39,4 @@ export async function runsThisRelease(
       },
     });
   });
-  return hello === null ? null : hello.featureLevel >= FEATURE_LEVEL;
 }

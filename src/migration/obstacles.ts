@@ -1,10 +1,12 @@
 /** Decides whether a member's state can be migrated, before anything is changed. */
 import { defined } from "../base/assert.ts";
+import type { LogIndex } from "../base/ids.ts";
 import { apply } from "../cluster/apply.ts";
 import type { Command } from "../cluster/command.ts";
-import { OLDEST_LEVEL } from "../cluster/feature-level.ts";
+import { FEATURE_LEVEL, OLDEST_LEVEL } from "../cluster/feature-level.ts";
 import type { OperationKind } from "../cluster/history/operation-kind.ts";
 import type { ClusterState } from "../cluster/state.ts";
+import type { Hello } from "../peer/hello.ts";
 import { beginMigration, type MigrationStamp } from "./phases.ts";
 
 /** These operations replace the cluster's data or move the primary role between sites, step by step. */
@@ -20,23 +22,25 @@ export interface MigrationCandidate {
   readonly state: ClusterState;
   /** The commands of the log that the member has not applied yet. */
   readonly unapplied: readonly Command[];
-  /** The other members that answer, and whether each of them runs this release. */
-  readonly answers: readonly { readonly name: string; readonly runsThisRelease: boolean }[];
+  /** The end of the member's log. */
+  readonly lastIndex: LogIndex;
+  /** The other members that answer. */
+  readonly answers: readonly (Pick<Hello, "featureLevel" | "logIndex"> & { readonly name: string })[];
 }
 
 /** Returns why the member must not be migrated now, with the way out. Null if it may be. */
 export function whyNotMigrated(
-  { state, unapplied, answers }: MigrationCandidate,
+  { state, unapplied, lastIndex, answers }: MigrationCandidate,
   stamp: MigrationStamp,
 ): string | null {
-  const older = answers.filter(({ runsThisRelease }) => !runsThisRelease).map(({ name }) => name);
+  const older = answers.filter(({ featureLevel }) => featureLevel < FEATURE_LEVEL).map(({ name }) => name);
   if (older.length > 0)
     return `an earlier release of guacamole still runs on ${older.join(" and ")}. Stop guacamole and PostgreSQL on all hosts first. To upgrade without downtime, put the former release back here, upgrade every member to 0.8.0, and run 'guacamole upgrade finish'`;
   // The other members may have applied that entry. They need no migration, and no leader would finish this one.
   if (unapplied.some(({ change }) => change.kind === "raise-feature-level" && change.level >= OLDEST_LEVEL))
     return "this member was stopped just as the cluster finished its upgrade to 0.8.0. Run 0.8.0 here until 'guacamole status' shows the member, and no migration is needed";
-  // A member that was migrated has passed the next check, and this one may only have missed the operation's end.
-  if (answers.length > 0) return null;
+  // A migrated member has passed the next check. If its log is no shorter, this one has only missed the operation's end.
+  if (answers.some(({ logIndex = 0 }) => logIndex >= lastIndex)) return null;
   const latest = unapplied.reduce(
     (before, command) => defined(apply(before, command).state, "no command removes the state"),
     beginMigration(state, stamp),
@@ -48,5 +52,5 @@ export function whyNotMigrated(
     (kind) => UNINTERRUPTIBLE_OPERATIONS[kind] ?? [],
   );
   if (what === undefined) return null;
-  return `${what} is under way. Start the former release on all hosts, and let the operation end or cancel it. If other hosts are migrated already, start those, and run this command again`;
+  return `${what} is under way. If other hosts are migrated already, start those, and run this command again. If it is still refused, start the former release, and let the operation end or cancel it`;
 }

@@ -1,11 +1,13 @@
 /**
  * Describes what an operator has to know about a cluster that was recovered from a backup. The code is pure.
  */
+
 import { listRecoveredTokens } from "../api/backup/describe-recovered.ts";
 import type { NewClusterDocument } from "../api/backup/from-backup-documents.ts";
 import { certificateFingerprint } from "../api/http/credential.ts";
 import { toInstant } from "../api/http/instant.ts";
 import { formatLsn } from "../base/lsn.ts";
+import { PREVIOUS_RELEASE } from "../base/previous-release.ts";
 import type { RestoreReport, StandaloneRecoveryResult } from "../cluster/backup/restore.ts";
 import { isUnconfirmed } from "../cluster/monitoring/apply-unconfirmed.ts";
 import { restoreCommandOf } from "../cluster/parameters/parameters.ts";
@@ -124,7 +126,7 @@ function notesOfRealRecovery(
       : []),
     "Subscriptions are paused, and replication slots have lost their positions. 'guacamole status' names them.",
     state.formerClusters?.at(-1)?.claim === "confirmed"
-      ? "Lost hosts that come back are told to stop."
+      ? `Lost hosts that come back are told to stop. Keep those off that run a release before ${PREVIOUS_RELEASE}.`
       : `Lost hosts that come back would be a second cluster. If this cluster replaces the old one, run 'guacamole recover confirm ${state.name}': then they are told to stop.`,
     "When the others have joined, run 'guacamole backup create'.",
   ];

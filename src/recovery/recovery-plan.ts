@@ -2,8 +2,10 @@
  * Describes the consequences of a recovery in sentences: what is retained, what is lost, and what remains to
  * be done on other hosts. The code is pure.
  */
+
 import { formatDuration } from "../base/duration.ts";
 import type { MemberId } from "../base/ids.ts";
+import { PREVIOUS_RELEASE } from "../base/previous-release.ts";
 import type { NewGroupPlan } from "../cli/members/recover-ports.ts";
 import { delayOf } from "../cluster/replication/delays.ts";
 import { type ClusterState, memberById, memberName } from "../cluster/state.ts";
@@ -68,13 +70,10 @@ export function newGroupPlanOf({
           ]
         : []),
       ...(hasNoFailoverTag(before) === hasNoFailoverTag(after) ? [] : [`the tag no-failover of ${name}`]),
-      ...(before.featureLevel === after.featureLevel
-        ? []
-        : ["the option to downgrade guacamole: the recovery finishes the upgrade to this release"]),
     ],
     elsewhere: lostNames.flatMap((each) => {
       const isPrimary = before.reign !== null && memberName(before, before.reign.primaryId) === each;
-      const stopAdvice = `${each}: if it boots with its old data, it stops as soon as this cluster reaches it. Move guacamole's own directory away (/var/lib/guacamole by default, not the data-dir under [postgres]), and let it join again`;
+      const stopAdvice = `${each}: if it boots with its old data, it stops as soon as this cluster reaches it, unless it runs a release before ${PREVIOUS_RELEASE}. Move guacamole's own directory away (/var/lib/guacamole by default, not the data-dir under [postgres]), and let it join again`;
       return isPrimary
         ? [`${each} was primary: make sure that its PostgreSQL is stopped, and stays stopped`, stopAdvice]
         : [stopAdvice];

@@ -20,7 +20,8 @@ export function migrateCommand(ports: CliPorts) {
     });
 }
 
-function renderMigration({ migrated }: MigrationResult): string {
+function renderMigration({ dataDir, hasState, migrated }: MigrationResult): string {
+  if (!hasState) return renderLines([`${dataDir} has no cluster state, so there is nothing to migrate.`]);
   if (migrated === null) return "This host needs no migration.\n";
   const { member, from, copy, silentMembers } = migrated;
   return renderLines([

@@ -3,6 +3,9 @@ import type { Result } from "../../base/result.ts";
 import type { MemberPaths } from "./recover-ports.ts";
 
 export interface MigrationResult {
+  readonly dataDir: string;
+  /** False if the directory has no cluster state, as before a member has joined. */
+  readonly hasState: boolean;
   /** Null if this host needed no migration. */
   readonly migrated: {
     readonly member: string;

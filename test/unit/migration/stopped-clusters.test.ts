@@ -137,7 +137,7 @@ describe.each([...RELEASES])("what release $version has stored", (release) => {
       expect(await checkMigration({ dataDir: pathOf(store) })).toEqual(
         needsMigration
           ? { ok: false, error: expect.stringContaining(OLDER_RELEASE_REMEDY) }
-          : ok({ migrated: null }),
+          : ok(expect.objectContaining({ hasState: true, migrated: null })),
       );
     expect(hashesOfFiles(members.root)).toEqual(before);
   });
@@ -156,8 +156,12 @@ describe.each([...RELEASES])("what release $version has stored", (release) => {
       expect(inspect("ahead")).toMatchObject({ hard, last, applied, floor: { index: applied }, flaws: [] });
 
       const migrated = hashesOfFiles(dataDir);
-      expect(await migrate({ dataDir })).toEqual(ok({ migrated: null }));
-      expect(await checkMigration({ dataDir })).toEqual(ok({ migrated: null }));
+      expect(await migrate({ dataDir })).toEqual(
+        ok(expect.objectContaining({ hasState: true, migrated: null })),
+      );
+      expect(await checkMigration({ dataDir })).toEqual(
+        ok(expect.objectContaining({ hasState: true, migrated: null })),
+      );
       expect(hashesOfFiles(dataDir)).toEqual(migrated);
     });
 
@@ -196,7 +200,9 @@ describe.each([...RELEASES])("what release $version has stored", (release) => {
     mkdirSync(pathOf("restored"));
     const request = { file, dataDir: pathOf("restored"), memberName: "m1", makePrimary: false };
     expect(await restore(request)).toMatchObject({ ok: true });
-    expect(await checkMigration(request)).toEqual(ok({ migrated: null }));
+    expect(await checkMigration(request)).toEqual(
+      ok(expect.objectContaining({ hasState: true, migrated: null })),
+    );
     expect(lastingPartsOf(stateIn("restored"))).toEqual(lastingPartsOf(outcomes.stateFile));
   });
 
