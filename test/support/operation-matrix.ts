@@ -26,7 +26,9 @@ export interface Course {
   readonly phases?: Readonly<Record<string, readonly Change[]>> | undefined;
 }
 
-export const RAISED: Change = { kind: "raise-feature-level", level: FEATURE_LEVEL };
+export const SERVING_NOW: readonly Change[] = SERVING.map((change) =>
+  change.kind === "form" ? { ...change, featureLevel: FEATURE_LEVEL } : change,
+);
 
 const WEST = {
   clusterId: "west" as ClusterId,
@@ -128,7 +130,7 @@ export const KINDS = Object.keys(COURSES) as Kind[];
 
 /** m1 is the primary of four members. */
 export function served(...changes: readonly Change[]): ClusterState {
-  return stateAfter(apply, [...SERVING, RAISED, ...changes]);
+  return stateAfter(apply, [...SERVING_NOW, ...changes]);
 }
 
 /** By a name for each phase, the state in which the operation `FIRST` about m2 is in it. */

@@ -18,17 +18,10 @@ import {
   KINDS,
   type Kind,
   phasesOf,
-  RAISED,
+  SERVING_NOW,
   served,
 } from "../../../support/operation-matrix.ts";
-import {
-  advanced,
-  commandOf,
-  FIRST,
-  LATER_PHASES,
-  SERVING,
-  stateAfter,
-} from "../../../support/operation-steps.ts";
+import { advanced, commandOf, FIRST, LATER_PHASES, stateAfter } from "../../../support/operation-steps.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
 
 const MATRIX = join(import.meta.dir, "operation-matrix.txt");
@@ -49,7 +42,7 @@ function excludes(first: Kind, second: Kind, isSameMember: boolean): boolean {
 
 describe("the matrix of operations", () => {
   test("is as recorded, in each phase", () => {
-    const initializing = stateAfter(apply, [...SERVING.slice(0, -1), RAISED]);
+    const initializing = stateAfter(apply, SERVING_NOW.slice(0, -1));
     const states = [...PHASES].flatMap(([kind, phases]) =>
       [...phases].map(([phase, state]) => [`${kind}, ${phase}`, state] as const),
     );
