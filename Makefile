@@ -5,7 +5,7 @@ ifneq ($(findstring ',$(CURDIR)),)
 $(error Bun cannot load a macro from a path with an apostrophe, such as $(CURDIR). Move the clone to a path without one)
 endif
 
-BUN_VERSION := 1.4.5
+BUN_VERSION := 1.5.0
 # Relative, as every path that make or a shell reads here: the directory of the clone may have blanks in its name.
 TOOLS := .tools
 BUN := $(TOOLS)/node_modules/bun/bin/bun.exe

@@ -21,7 +21,7 @@ const GITHUB = join(import.meta.dir, "../../.github");
 const WORKFLOWS = readdirSync(join(GITHUB, "workflows"));
 const read = (path: string): string => readFileSync(join(GITHUB, path), "utf8");
 
-function actionlint(files: readonly string[], input = ""): { exitCode: number; output: string } {
+function actionlint(files: readonly string[], input = ""): { exitCode: number | null; output: string } {
   const { exitCode, stdout, stderr } = Bun.spawnSync(
     [linterPath("actionlint"), "-shellcheck", linterPath("shellcheck"), "-oneline", ...files],
     { cwd: ROOT, stdin: Buffer.from(input) },

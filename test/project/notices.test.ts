@@ -46,6 +46,7 @@ describe("the SBOM", () => {
 
   test("has what Bun links and embeds, with the versions that Bun reports", () => {
     expect(partsOf("bun")).toEqual(expect.arrayContaining(["JavaScriptCore", "tinycc", "ICU", "acorn"]));
+    expect(partsOf("bun")).toContain("@types/node");
     expect(componentNamed("SQLite")?.version).toBe(process.versions["sqlite"] ?? "none");
     expect(componentNamed("BoringSSL")?.version).toBe(process.versions["boringssl"] ?? "none");
   });

@@ -23,7 +23,7 @@ const lack = whyNoGenerator() ?? whyNoBrowser();
 const scratch = mkdtempSync(join(tmpdir(), "guacamole-site-"));
 afterAll(() => rmSync(scratch, { recursive: true, force: true }));
 
-function runMakeSite(...args: readonly string[]): { exitCode: number; stderr: string } {
+function runMakeSite(...args: readonly string[]): { exitCode: number | null; stderr: string } {
   const done = Bun.spawnSync([process.execPath, join(ROOT, "src/packaging/site/make-site.ts"), ...args]);
   return { exitCode: done.exitCode, stderr: `${done.stderr}` };
 }

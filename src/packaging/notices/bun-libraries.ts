@@ -5,7 +5,7 @@
  */
 
 /** The version of Bun for which somebody has last reviewed this file. */
-export const REVIEWED_BUN = "1.4.5";
+export const REVIEWED_BUN = "1.5.0";
 
 export interface BunLibrary {
   readonly name: string;
@@ -22,9 +22,15 @@ export interface BunLibrary {
   readonly notices?: readonly string[];
 }
 
-/** These keys of `process.versions` name an interface that Bun imitates, a standard, or a compiler. */
+/**
+ * These keys of `process.versions` name an interface that Bun imitates, a standard, or a compiler. Where Bun's
+ * own code is only derived from a library, that library is listed without a version.
+ */
 export const VERSIONS_OF_NO_LIBRARY = [
+  "ares",
   "bun",
+  "llhttp",
+  "mimalloc",
   "modules",
   "napi",
   "node",
@@ -33,9 +39,11 @@ export const VERSIONS_OF_NO_LIBRARY = [
   "uv",
   "v8",
   "zig",
+  "zlib",
+  "zstd",
 ];
 
-/** libuv and TigerBeetle's code are left out, because Bun contains them only on Windows. */
+/** libuv, rcedit and TigerBeetle's code are left out, because Bun contains them only on Windows. */
 export const BUN_LIBRARIES: readonly BunLibrary[] = [
   {
     name: "JavaScriptCore",
@@ -69,7 +77,6 @@ export const BUN_LIBRARIES: readonly BunLibrary[] = [
     name: "c-ares",
     license: "MIT",
     website: "https://github.com/c-ares/c-ares",
-    versionKey: "ares",
     copiedFrom: "LICENSE.md in conda-forge's c-ares 1.34.8",
   },
   { name: "esbuild", license: "MIT", website: "https://github.com/evanw/esbuild", npmPackage: "esbuild" },
@@ -95,7 +102,6 @@ export const BUN_LIBRARIES: readonly BunLibrary[] = [
     name: "libarchive",
     license: "BSD-2-Clause AND BSD-3-Clause",
     website: "https://github.com/libarchive/libarchive",
-    versionKey: "libarchive",
     copiedFrom: "COPYING in conda-forge's libarchive 3.8.9",
   },
   {
@@ -113,7 +119,6 @@ export const BUN_LIBRARIES: readonly BunLibrary[] = [
     name: "libdeflate",
     license: "MIT",
     website: "https://github.com/ebiggers/libdeflate",
-    versionKey: "libdeflate",
     copiedFrom: "COPYING in conda-forge's libdeflate 1.26",
   },
   {
@@ -140,7 +145,6 @@ export const BUN_LIBRARIES: readonly BunLibrary[] = [
     name: "llhttp",
     license: "MIT",
     website: "https://github.com/nodejs/llhttp",
-    versionKey: "llhttp",
     copiedFrom: "its section of LICENSE in conda-forge's nodejs 26.10.0",
   },
   {
@@ -154,7 +158,6 @@ export const BUN_LIBRARIES: readonly BunLibrary[] = [
     name: "ls-hpack",
     license: "MIT",
     website: "https://github.com/litespeedtech/ls-hpack",
-    versionKey: "lshpack",
     notices: ["Copyright (c) 2018 LiteSpeed Technologies Inc"],
   },
   {
@@ -176,7 +179,6 @@ export const BUN_LIBRARIES: readonly BunLibrary[] = [
     name: "mimalloc",
     license: "MIT",
     website: "https://github.com/microsoft/mimalloc",
-    versionKey: "mimalloc",
     copiedFrom: "LICENSE in conda-forge's mimalloc 3.4.1",
   },
   {
@@ -195,7 +197,6 @@ export const BUN_LIBRARIES: readonly BunLibrary[] = [
     name: "picohttpparser",
     license: "MIT",
     website: "https://github.com/h2o/picohttpparser",
-    versionKey: "picohttpparser",
     notices: ["Copyright (c) 2009-2014 Kazuho Oku, Tokuhiro Matsuno, Daisuke Murase, Shigeo Mitsunari"],
   },
   {
@@ -217,6 +218,12 @@ export const BUN_LIBRARIES: readonly BunLibrary[] = [
     website: "https://sqlite.org",
     versionKey: "sqlite",
     notices: ["SQLite is in the public domain."],
+  },
+  {
+    name: "stb_image",
+    license: "MIT OR Unlicense",
+    website: "https://github.com/nothings/stb",
+    notices: ["Copyright (c) 2017 Sean Barrett"],
   },
   {
     name: "typescript-go",
@@ -247,14 +254,12 @@ export const BUN_LIBRARIES: readonly BunLibrary[] = [
     name: "zlib-ng",
     license: "Zlib",
     website: "https://github.com/zlib-ng/zlib-ng",
-    versionKey: "zlib",
     copiedFrom: "LICENSE.md in conda-forge's zlib-ng 2.3.3",
   },
   {
     name: "zstd",
     license: "BSD-3-Clause",
     website: "https://github.com/facebook/zstd",
-    versionKey: "zstd",
     copiedFrom: "LICENSE in conda-forge's zstd 1.5.7",
   },
 ];

@@ -54,13 +54,14 @@ export function namesUnder(heading: string, page: string): readonly string[] {
 export function bunComponent(): Component {
   requireReviewedBun(process.versions);
   const page = readBunLicencePage();
+  const packages = ["Polyfills", "Type declarations"].flatMap((heading) => namesUnder(heading, page));
   return {
     name: "bun",
     version: Bun.version,
     license: "MIT",
     website: null,
     texts: [[`${LICENCE_PAGE} in bun-types`, page]],
-    parts: [...BUN_LIBRARIES.map(libraryComponent), ...namesUnder("Polyfills", page).map(bundledComponent)],
+    parts: [...BUN_LIBRARIES.map(libraryComponent), ...packages.map(bundledComponent)],
   };
 }
 

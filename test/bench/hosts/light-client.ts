@@ -16,8 +16,6 @@ export interface LightPlan extends Greetings {
   readonly spreadMs: number;
 }
 
-const TLS_1_2 = 0x0303;
-const TLS_1_3 = 0x0304;
 /** `ssl-hello-chk` passes if the answer is an alert or a handshake. */
 const HELLO_ANSWERS = [0x15, 0x16];
 
@@ -68,13 +66,13 @@ function passesStep(check: PrintedCheck, request: string, health: number): Promi
     timer = setTimeout(fail, check.answerMs);
     socket.write(bytes);
   };
-  // Bun has these settings and the event `session`, but its types lack them.
+  // Bun has the setting `ecdhCurve` and the event `session`, but its types lack them.
   const tls = {
     rejectUnauthorized: false,
     ecdhCurve: plan.groups.join(":"),
-    minVersion: TLS_1_2,
-    maxVersion: TLS_1_3,
-  };
+    minVersion: "TLSv1.2",
+    maxVersion: "TLSv1.3",
+  } as const;
   const handlers = {
     open(socket: Socket) {
       opened = socket;

@@ -20,7 +20,8 @@ export function tryAsPostgres(
     cwd: dirname(member.dataDirectory),
     env: { ...bareEnvironment(), LC_ALL: "C", PGUSER: "postgres" },
   });
-  return { exitCode: run.exitCode, stdout: run.stdout.toString(), stderr: run.stderr.toString() };
+  // A program that a signal has ended has no exit code, and has failed.
+  return { exitCode: run.exitCode ?? 1, stdout: run.stdout.toString(), stderr: run.stderr.toString() };
 }
 
 /** The same, and it must succeed. @returns what it printed. */

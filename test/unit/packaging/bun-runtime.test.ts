@@ -30,12 +30,12 @@ describe("the list of Bun's libraries", () => {
   });
 
   test("has each library that Bun's licence page names for Linux", () => {
-    const otherNames: Readonly<Record<string, string>> = { libicu: "icu", picohttp: "picohttpparser" };
+    const otherNames: Readonly<Record<string, string>> = { libicu: "icu" };
     const listed = BUN_LIBRARIES.map(({ name }) => name.toLowerCase());
     const named = namesUnder("Linked libraries", readBunLicencePage());
     expect(named.length).toBeGreaterThan(20);
     const unlisted = named.filter((name) => !listed.includes(otherNames[name] ?? name.toLowerCase()));
-    expect(unlisted).toEqual(["libuv", "Tigerbeetle's IO code"]);
+    expect(unlisted).toEqual(["rcedit", "libuv", "Tigerbeetle's IO code"]);
   });
 
   test("names the source of each text that the repository keeps", () => {
