@@ -1,4 +1,4 @@
-# Everything here needs node, npm, make and PostgreSQL: Bun is brought by npm into .tools, PostgreSQL is the one found on the
+# Everything here needs node, npm, make, a C compiler and PostgreSQL: Bun is brought by npm into .tools, PostgreSQL is the one found on the
 # machine or, where there is none, one from conda-forge, brought by micromamba. No root, no writable HOME.
 
 ifneq ($(findstring ',$(CURDIR)),)
@@ -50,6 +50,7 @@ COMPILE = $(BUN) build --compile --minify-syntax --minify-whitespace --bytecode 
   src/main/main.ts src/main/raft-worker.ts src/main/disk-worker.ts
 # What executables for arm64 are made of.
 ARM64_BUN := $(TOOLS)/arm64/package/bin/bun
+ARM64_CC ?= aarch64-linux-gnu-gcc
 # Before its release a version has the number of its commits, so that each build replaces the one before.
 BUILD_NUMBER = $(shell git rev-list --count HEAD 2>/dev/null || echo 0).g$(shell git rev-parse --short=12 HEAD 2>/dev/null || echo 0)
 PACKAGE_VERSION = $(VERSION)$(if $(shell git tag --points-at HEAD 'v$(VERSION)' 2>/dev/null),,~$(BUILD_NUMBER))
@@ -220,6 +221,7 @@ majors: setup
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
 
 build: setup ## Compile the executable, dist/guacamole
+	@command -v $(firstword $(CC)) >/dev/null || { echo "make: a C compiler is missing (Debian: apt-get install gcc)" >&2; exit 1; }
 	@echo "build: dist/guacamole $(VERSION) ($(COMMIT))"
 	@mkdir -p dist
 	@# Each build gives its source maps new names.
@@ -239,7 +241,8 @@ prepare:
 build-arm64: setup $(ARM64_BUN) ## Compile the executable for arm64, dist/arm64/guacamole
 	@mkdir -p dist/arm64
 	@rm -f dist/arm64/*.js.map
-	@$(COMPILE) --target=bun-linux-arm64 --compile-executable-path=$(ARM64_BUN) --outfile dist/arm64/guacamole
+	@command -v $(firstword $(ARM64_CC)) >/dev/null || { echo "make: $(ARM64_CC) is missing (Debian: apt-get install gcc-aarch64-linux-gnu)" >&2; exit 1; }
+	@CC='$(ARM64_CC)' $(COMPILE) --target=bun-linux-arm64 --compile-executable-path=$(ARM64_BUN) --outfile dist/arm64/guacamole
 
 package: build build-arm64 ## Build packages for Debian and Red Hat (amd64, arm64), npm, Helm, Compose and Ansible, with SHA-256 sums, in dist/packages
 	@command -v dpkg-deb >/dev/null || { echo "make package: dpkg-deb is missing (Debian: apt-get install dpkg)" >&2; exit 1; }

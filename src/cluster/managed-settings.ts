@@ -125,6 +125,8 @@ export interface ManagedSettings {
   readonly admitsLink?: true;
   /** If true, no subscription worker can start (`postgres/replication/hold-workers.ts`). */
   readonly holdsWorkers?: true;
+  /** If true, the next start loads the module that holds cancel requests back. */
+  readonly holdsCancels?: true;
   /** The access rules for clients other than members. If absent, applications log in with a password. */
   readonly access?: AccessLines;
   /** The settings of a delayed standby. If absent, WAL is replayed at once. */

@@ -16,6 +16,7 @@ import type { ArchiveStatus } from "./backup/archive.ts";
 import type { BackupToolReport } from "./backup/backup-tool.ts";
 import type { RetentionWarning } from "./backup/expiry.ts";
 import type { ManualRestore } from "./backup/restore.ts";
+import type { CancelHoldStatus } from "./failover/held-cancels.ts";
 import type { HooksStatus } from "./failover/hooks-status.ts";
 import type { FailbackWait } from "./failover/placement.ts";
 import type { SyslogStatus } from "./history/syslog-status.ts";
@@ -236,6 +237,8 @@ export interface MemberStatus
   readonly awaitsClone?: true;
   /** Set on a standby whose promotion would have to wait for a checkpoint that proves its rule (F29). */
   readonly isRuleUnproven?: true;
+  /** Absent if the supervisor does not answer, or runs the previous release. */
+  readonly cancelHold?: CancelHoldStatus;
   /**
    * Set while the supervisor makes a WAL file that this server needs to serve a standby
    * (`postgres/wal/brief-timelines.ts`). The previous release makes none, and ignores the field.

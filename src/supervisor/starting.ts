@@ -4,6 +4,7 @@ import { ensureStandbySignal, removeStandbySignal } from "../postgres/data-direc
 import { runScratch } from "../postgres/scratch-server.ts";
 import type { JobProgramOptions } from "../system/program.ts";
 import type { SupervisorComponents } from "./components.ts";
+import { CancelHold } from "./failover/cancel-hold.ts";
 import { sizeWalBuffers } from "./parameters/wal-buffers.ts";
 import type { StartFailure } from "./postmaster.ts";
 import { RequestRefused } from "./socket/refused.ts";
@@ -24,11 +25,13 @@ export interface StartCommands {
  * until somebody corrects it.
  */
 export class PostgresStarter {
+  readonly cancelHold: CancelHold;
   readonly #components: SupervisorComponents;
   #problem: { readonly why: string; readonly desiredParameters: string } | null = null;
 
   constructor(parts: SupervisorComponents) {
     this.#components = parts;
+    this.cancelHold = new CancelHold(parts);
   }
 
   /**
@@ -76,9 +79,12 @@ export class PostgresStarter {
   ): Promise<Result<void, "unwanted" | StartFailure>> {
     const { configuration, postmaster, log } = this.#components;
     if (postmaster.running !== null) return postmaster.start(command, isWanted, role);
-    await sizeWalBuffers(this.#components, command);
+    const [holding] = await Promise.all([
+      this.cancelHold.startArguments(command),
+      sizeWalBuffers(this.#components, command),
+    ]);
     const desiredParameters = configuration.desiredParametersJson;
-    const firstAttempt = await postmaster.start(command, isWanted, role);
+    const firstAttempt = await this.#startWithOrWithout(command, holding, isWanted, role);
     if (firstAttempt.ok) {
       // Whatever prevented an earlier start may have gone away by itself, such as another program on the
       // server's port.
@@ -92,7 +98,9 @@ export class PostgresStarter {
     if (!configuration.useLastStartedParameters()) return firstAttempt;
     try {
       log.error("supervisor.start.falls-back", { why });
-      const fallbackAttempt = await postmaster.start(await commandOf(), isWanted, role);
+      const fallback = await commandOf();
+      const fallbackHolding = await this.cancelHold.startArguments(fallback);
+      const fallbackAttempt = await this.#startWithOrWithout(fallback, fallbackHolding, isWanted, role);
       if (!fallbackAttempt.ok) return fallbackAttempt.error === "unwanted" ? fallbackAttempt : firstAttempt;
       this.#problem = { why: `${why}; ${OLD_PARAMETERS_SUFFIX}`, desiredParameters };
       return fallbackAttempt;
@@ -102,6 +110,25 @@ export class PostgresStarter {
       // pending.
       postmaster.reload();
     }
+  }
+
+  /**
+   * The module's trial does not load the operator's libraries, and one of those may object to it. So a server that
+   * exits before it has read its data is started again without the module.
+   */
+  async #startWithOrWithout(
+    command: readonly string[],
+    holding: readonly string[],
+    isWanted: () => boolean,
+    role: "standby" | "primary",
+  ): Promise<Result<void, "unwanted" | StartFailure>> {
+    const { postmaster } = this.#components;
+    const attempt = await postmaster.start([...command, ...holding], isWanted, role);
+    if (attempt.ok || attempt.error === "unwanted" || !attempt.error.isBeforeData || holding.length === 0)
+      return attempt;
+    const plainAttempt = await postmaster.start(command, isWanted, role);
+    if (plainAttempt.ok) this.cancelHold.recordProblem(attempt.error.message);
+    return plainAttempt;
   }
 
   /**

@@ -69,6 +69,8 @@ export interface StatePaths {
    * The included configuration file that has the default of `wal_buffers` for the current start, or is empty.
    */
   readonly walBuffersFile: string;
+  /** The module that holds cancel requests back. */
+  readonly holdCancelFile: string;
   /** The file with the access rules that are in effect, and the lines that PostgreSQL has accepted. */
   readonly accessFile: string;
   /**
@@ -200,6 +202,7 @@ export function statePaths(configuredDirectory: string): StatePaths {
     acceptedBaseFile: inside("accepted.conf"),
     keptWalFile: inside(WAL_KEEP_SIZE_FILE),
     walBuffersFile: inside("wal-buffers.conf"),
+    holdCancelFile: inside("hold-cancel.so"),
     accessFile: inside("access.json"),
     promisesFile: inside("promises.json"),
     leaseFile: inside("lease.json"),

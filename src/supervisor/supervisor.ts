@@ -665,6 +665,7 @@ export class Supervisor {
       dialled: this.#configuration.dialled,
       ...this.#configuration.manualChanges,
       ...(problem === null ? {} : { startProblem: problem }),
+      cancelHold: this.#starter.cancelHold.status,
       needsClone: this.#data.needsClone,
       ...this.#configuration.tls,
       access: this.#configuration.accessStatus,

@@ -18,6 +18,7 @@ const WAYS: readonly Way[] = [
     owner: "src/system/program.ts",
     exceptions: {
       "src/api/console/bundle-console.ts": "a macro, which runs only while guacamole is compiled",
+      "src/postgres/failover/compile-hold-cancel.ts": "a macro, which runs only while guacamole is compiled",
       "src/packaging/package-tree.ts": "run by `make package`, and no part of the executable",
     },
   },

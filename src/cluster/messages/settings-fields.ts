@@ -38,6 +38,7 @@ export const managedSettings: Reader<ManagedSettings> = object({
   admitsPoolers: flag,
   admitsLink: flag,
   holdsWorkers: flag,
+  holdsCancels: flag,
   keptTimeline: optional(timelineId),
   access: optional(accessLines),
   late: optional(

@@ -90,6 +90,8 @@ export interface ReplicationSpec {
    * describes.
    */
   readonly memberSlots?: boolean;
+  /** If false, a cancel request ends a commit's wait for standbys, as in plain PostgreSQL. */
+  readonly holdCancels?: false;
   /**
    * The standbys that stream from another standby (cascading replication). If absent, all standbys stream
    * from the primary.
@@ -108,6 +110,7 @@ export interface ReplicationSpec {
 export function replicationWithoutDefaults({
   slots = [],
   memberSlots,
+  holdCancels,
   upstreams = {},
   delays = {},
   cloneRateMax,
@@ -115,6 +118,7 @@ export function replicationWithoutDefaults({
   const stored: ReplicationSpec = {
     ...(slots.length === 0 ? {} : { slots: [...new Set(slots)].sort() }),
     ...(memberSlots === undefined ? {} : { memberSlots }),
+    ...(holdCancels === undefined ? {} : { holdCancels }),
     ...(Object.keys(upstreams).length === 0 ? {} : { upstreams }),
     ...(Object.keys(delays).length === 0 ? {} : { delays }),
     ...(cloneRateMax === undefined ? {} : { cloneRateMax }),

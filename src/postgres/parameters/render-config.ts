@@ -100,6 +100,7 @@ export function hashSettings(settings: ManagedSettings): string {
     ...(settings.admitsPoolers === true ? ["admits-poolers"] : []),
     ...(settings.admitsLink === true ? ["admits-link"] : []),
     ...(settings.holdsWorkers === true ? ["holds-workers"] : []),
+    ...(settings.holdsCancels === true ? ["holds-cancels"] : []),
     ...(upstream?.outside === undefined ? [] : [["outside", serializeExternalUpstream(upstream.outside)]]),
     ...(upstream?.addresses === undefined ? [] : [["addresses", upstream.addresses]]),
     ...(upstream?.asksPassword === true ? ["upstream-asks-password"] : []),

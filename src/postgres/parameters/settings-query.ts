@@ -46,6 +46,15 @@ const VALUE_IN_CONFIG_FILES_SQL = `(
   ), pg_settings.boot_val) AS value)`;
 
 /**
+ * An SQL condition on a row of `pg_settings`: it is `shared_preload_libraries`, and the supervisor has passed the
+ * value of the files on the command line, together with its own module.
+ */
+const IS_PRELOAD_PASSED_ON = "(name = 'shared_preload_libraries' AND source = 'command line')";
+/** The rest of a query for the line that sets `shared_preload_libraries`, if there is one. */
+const FROM_PRELOAD_LINE =
+  "FROM pg_file_settings AS file WHERE lower(file.name) = 'shared_preload_libraries' ORDER BY seqno DESC LIMIT 1";
+
+/**
  * An SQL condition on a row of `pg_settings`: the parameter waits for a restart. PostgreSQL's
  * `pending_restart` is not enough:
  * - It stays set if a value is removed from the files again before it ever took effect.
@@ -57,6 +66,8 @@ const IS_PENDING_RESTART = `(CASE
   WHEN source <> 'command line' THEN pending_restart AND (source <> 'default' OR EXISTS (
     SELECT FROM pg_file_settings AS file WHERE lower(file.name) = lower(pg_settings.name)))
   WHEN name IN (${RAISABLE_PARAMETERS.map((name) => `'${name}'`).join(", ")}) THEN setting <> ${VALUE_IN_CONFIG_FILES_SQL}
+  WHEN ${IS_PRELOAD_PASSED_ON} AND (pending_restart OR setting <> '')
+    THEN btrim(setting) <> btrim(coalesce((SELECT file.setting ${FROM_PRELOAD_LINE}), ''))
   WHEN name IN ('listen_addresses', 'port', 'unix_socket_directories') AND pending_restart THEN EXISTS (
     SELECT FROM pg_file_settings AS file
     WHERE file.name = pg_settings.name AND file.sourcefile = current_setting('config_file') AND file.setting <> pg_settings.setting)
@@ -76,7 +87,9 @@ const PREPARED_COUNT = `CASE name WHEN '${PREPARED_LIMIT_PARAMETER}' THEN (SELEC
 const SETTING_SOURCE_SQL = `CASE WHEN source = 'session' AND EXISTS (
   SELECT FROM own WHERE own.name = lower(pg_settings.name)
     AND coalesce(role, session_user) = session_user AND coalesce(database, current_database()) = current_database()
-  ) THEN 'user' ELSE source END`;
+  ) THEN 'user'
+  WHEN ${IS_PRELOAD_PASSED_ON} THEN coalesce((SELECT 'configuration file' ${FROM_PRELOAD_LINE}), 'default')
+  ELSE source END`;
 
 /**
  * A subquery for the prefixes (the part before the dot) of the parameters that the loaded libraries define.
@@ -120,11 +133,13 @@ export const SETTINGS_QUERY = `
           WHEN ${IS_WAL_KEEP_RAISED} THEN (SELECT megabytes::text ${FROM_CONFIGURED_WAL_KEEP_LINE}) ELSE setting END, ''),
         'unit', unit, 'type', vartype, 'context', context,
         'min', min_val, 'max', max_val, 'choices', enumvals, 'source', ${SETTING_SOURCE_SQL},
-        'sourceFile', CASE WHEN ${IS_WAL_KEEP_RAISED} THEN (SELECT sourcefile ${FROM_CONFIGURED_WAL_KEEP_LINE}) ELSE sourcefile END,
+        'sourceFile', CASE WHEN ${IS_WAL_KEEP_RAISED} THEN (SELECT sourcefile ${FROM_CONFIGURED_WAL_KEEP_LINE})
+          WHEN ${IS_PRELOAD_PASSED_ON} THEN (SELECT file.sourcefile ${FROM_PRELOAD_LINE}) ELSE sourcefile END,
         'pendingRestart', ${IS_PENDING_RESTART}, 'inUse', ${PREPARED_COUNT}, 'description', coalesce(short_desc, '')) ORDER BY lower(name)), '[]')
       FROM pg_settings, asked
       WHERE is_all OR lower(name) = ANY (names) OR pending_restart
-        OR source NOT IN ('default', 'override', 'client', 'session') OR lower(name) IN (SELECT own.name FROM own)) AS settings,
+        OR (source NOT IN ('default', 'override', 'client', 'session') AND NOT (${IS_PRELOAD_PASSED_ON} AND setting = ''))
+        OR lower(name) IN (SELECT own.name FROM own)) AS settings,
     (SELECT coalesce(json_object_agg(name, json_build_object('count', count, 'first', first)), '{}')
       FROM (
         SELECT name, count, json_agg(json_build_object('role', role, 'database', database, 'value', value) ORDER BY place) AS first

@@ -3,6 +3,7 @@ import type { Lsn, Position } from "../../base/lsn.ts";
 import type { ExistingData } from "../../cluster/adopt/existing-data.ts";
 import type { HostHazard } from "../../cluster/adopt/former-starts.ts";
 import type { ManualRestore } from "../../cluster/backup/restore.ts";
+import type { CancelHoldStatus } from "../../cluster/failover/held-cancels.ts";
 import type { VanishedWal } from "../../cluster/failover/vanished-wal.ts";
 import type { CustomTlsInUse } from "../../cluster/identity/custom-tls.ts";
 import type { UpgradeReport } from "../../cluster/major-upgrade/major-upgrade.ts";
@@ -232,6 +233,8 @@ export interface SupervisorReport {
    * attempted.
    */
   readonly startProblem?: string;
+  /** Absent from a supervisor of the previous release, which ignores `holdsCancels`. */
+  readonly cancelHold?: CancelHoldStatus;
   /** Why PostgreSQL rejects the data directory's `postgresql.conf`. Absent if it does not. */
   readonly configProblem?: string;
   /** The parameters that ALTER SYSTEM has set. */

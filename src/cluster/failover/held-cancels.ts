@@ -1,0 +1,24 @@
+/** Defines which servers keep a cancel request from ending a commit's wait (`roadmap/0030-held-cancels.md`). */
+import type { ClusterState } from "../state.ts";
+
+export interface CancelHoldStatus {
+  /** Whether the running server has the module. While none runs, it describes the last one that was seen. */
+  readonly isLoaded: boolean;
+  /** Why the last start has left the module out, although it was wanted. */
+  readonly problem?: string;
+}
+
+export function wantsCancelsHeld({
+  spec,
+  featureLevel,
+}: Pick<ClusterState, "spec" | "featureLevel">): boolean {
+  return featureLevel >= 11 && spec.replication?.holdCancels !== false;
+}
+
+/** Checks whether a restart would load or remove the module. It would not load one that has failed to load. */
+export function isHoldPendingRestart(
+  state: Pick<ClusterState, "spec" | "featureLevel">,
+  { isLoaded, problem }: CancelHoldStatus,
+): boolean {
+  return wantsCancelsHeld(state) !== isLoaded && problem === undefined;
+}

@@ -1,0 +1,85 @@
+/**
+ * Gives each start of PostgreSQL the module that holds cancel requests back, unless it cannot be loaded there
+ * (`roadmap/0030-held-cancels.md`). Only the command line of the member's own server names the module.
+ */
+import { readFileSync } from "node:fs";
+import { messageOf } from "../../base/message-of.ts";
+import { nullOnError } from "../../base/on-error.ts";
+import type { CancelHoldStatus } from "../../cluster/failover/held-cancels.ts";
+import { SHARED_PRELOAD_LIBRARIES } from "../../cluster/parameters/check-parameters.ts";
+import {
+  HOLD_CANCEL_FILE,
+  holdCancelArguments,
+  tryHoldCancel,
+  writeHoldCancel,
+} from "../../postgres/failover/hold-cancel.ts";
+import { runShortProgram } from "../../system/program.ts";
+import type { SupervisorComponents } from "../components.ts";
+
+export class CancelHold {
+  readonly #components: SupervisorComponents;
+  #problem: string | null = null;
+  /** The last server that was seen listening. It stays after its exit, because a failover asks what it had. */
+  #seen: { readonly pid: number; readonly isLoaded: boolean } | null = null;
+
+  constructor(components: SupervisorComponents) {
+    this.#components = components;
+  }
+
+  get status(): CancelHoldStatus {
+    const { running, place } = this.#components.postmaster;
+    if (running !== null && place !== null && running.pid !== this.#seen?.pid) {
+      // The process may have exited meanwhile, which leaves no memory map.
+      const maps = nullOnError(() => readFileSync(`/proc/${running.pid}/maps`, "utf8"));
+      if (maps) this.#seen = { pid: running.pid, isLoaded: maps.includes(`/${HOLD_CANCEL_FILE}`) };
+    }
+    const isLoaded = this.#seen?.isLoaded === true;
+    return { isLoaded, ...(isLoaded || this.#problem === null ? {} : { problem: this.#problem }) };
+  }
+
+  /**
+   * Returns the further arguments for a start with `command`. They are empty if the module is not wanted or
+   * cannot be loaded. The promise never rejects, because PostgreSQL must start in any case.
+   */
+  async startArguments(command: readonly string[]): Promise<readonly string[]> {
+    const { configuration, paths } = this.#components;
+    this.#problem = null;
+    if (configuration.effective?.holdsCancels !== true) return [];
+    try {
+      await writeHoldCancel(paths.holdCancelFile);
+      const [problem, libraries] = await Promise.all([
+        this.#whyNotLoadable(),
+        runShortProgram([...command, "-C", SHARED_PRELOAD_LIBRARIES]),
+      ]);
+      if (problem !== null) this.recordProblem(problem);
+      // If PostgreSQL cannot read its files, the start itself reports the error.
+      if (problem !== null || !libraries.ok) return [];
+      return holdCancelArguments(paths.holdCancelFile, libraries.value.stdout.replace(/\n$/, ""));
+    } catch (error) {
+      this.recordProblem(messageOf(error));
+      return [];
+    }
+  }
+
+  recordProblem(why: string): void {
+    this.#problem = why;
+    this.#components.log.warn("supervisor.start.without-hold-cancel", { why });
+  }
+
+  /** A trial that cannot be prepared proves nothing, so the start itself then tries the module. */
+  async #whyNotLoadable(): Promise<string | null> {
+    const { installation, paths, log } = this.#components;
+    try {
+      const trial = await tryHoldCancel({
+        binDirectory: installation.binDirectory,
+        dataDirectory: paths.dataDirectory,
+        file: paths.holdCancelFile,
+        trialDirectory: `${paths.trialDirectory}-module`,
+      });
+      return trial.ok ? null : trial.error;
+    } catch (error) {
+      log.info("supervisor.start.hold-cancel-untried", { why: messageOf(error) });
+      return null;
+    }
+  }
+}
