@@ -237,6 +237,7 @@ const DIFFERENT_ON_EACH_MAJOR = filesIn(
   ],
   ...["failover/replay-end", "failover/reset-wal", "failover/torn-record", "replication/trim-wal"],
   "failover/spare-wal",
+  "failover/hold-cancel",
   // These write parameters and rules that came or went with a major.
   ...["parameters/start-configuration", "failover/promotion", "hba/access", "backup/sealed-recovery"],
   ...["backup/rehearsal-powers", "login-fallbacks", "psql-sessions", "others-code"],
