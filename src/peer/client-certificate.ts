@@ -9,6 +9,7 @@ import {
   SubjectAlternativeNameExtension,
   X509Certificate,
 } from "@peculiar/x509";
+import { formatDistinguishedName } from "./distinguished-name.ts";
 
 const ALTERNATIVE_NAMES_MAX = 100;
 
@@ -32,8 +33,8 @@ export function readClientCertificate(der: Uint8Array) {
       .slice(0, ALTERNATIVE_NAMES_MAX);
   const usage = certificate.getExtension(ExtendedKeyUsageExtension);
   return {
-    subject: certificate.subject,
-    issuer: certificate.issuer,
+    subject: formatDistinguishedName(subjectName),
+    issuer: formatDistinguishedName(certificate.issuerName),
     attributes: {
       cn: subjectName.getField("CN"),
       o: subjectName.getField("O"),

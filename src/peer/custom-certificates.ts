@@ -7,6 +7,7 @@ import "reflect-metadata";
 import { constants, type KeyObject, X509Certificate as NodeCertificate, verify } from "node:crypto";
 import { X509Certificate, X509Crl } from "@peculiar/x509";
 import { parseDerElements, subjectLengthBytesOf } from "../base/der.ts";
+import { formatDistinguishedName } from "./distinguished-name.ts";
 
 const RSA_BITS_MIN = 2048;
 /** OpenSSL does not verify signatures of larger RSA keys. */
@@ -78,17 +79,17 @@ export function revocationCoverageOf(
 ): RevocationListCoverage {
   const parsedLists = lists.map(parseRevocationList);
   const listsByAuthority = authorities.map((pem) => {
-    const { subject } = new X509Certificate(pem);
-    const named = parsedLists.filter(({ head: header }) => header.issuer === subject);
+    const subject = formatDistinguishedName(new X509Certificate(pem).subjectName);
+    const named = parsedLists.filter(({ issuer }) => issuer === subject);
     return { subject, named, own: named.filter((list) => mayBeSignedBy(list, pem)) };
   });
   // Clients send their intermediate CAs in the handshake, and those CAs need valid revocation lists too.
   const intermediateLists = parsedLists.filter(
-    ({ head: header }) => !listsByAuthority.some(({ subject }) => subject === header.issuer),
+    ({ issuer }) => !listsByAuthority.some(({ subject }) => subject === issuer),
   );
   const spans = [
     ...listsByAuthority.map(({ own }) => own),
-    ...Map.groupBy(intermediateLists, ({ head: header }) => header.issuer).values(),
+    ...Map.groupBy(intermediateLists, ({ issuer }) => issuer).values(),
   ]
     .filter((group) => group.length > 0)
     .map((group) =>
@@ -112,6 +113,7 @@ export function revocationCoverageOf(
 interface ParsedRevocationList {
   /** The parsed revocation list, without its entries. */
   readonly head: X509Crl;
+  readonly issuer: string;
   /** The DER bytes that the list's signature covers. */
   readonly signedBytes: Buffer;
 }
@@ -156,7 +158,12 @@ function parseRevocationList(pem: string): ParsedRevocationList {
     encodeDerSequence(header.map(({ whole }) => whole)),
     ...signature.map(({ whole }) => whole),
   ]);
-  return { head: new X509Crl(listWithoutEntries), signedBytes: signed?.whole ?? Buffer.of() };
+  const head = new X509Crl(listWithoutEntries);
+  return {
+    head,
+    issuer: formatDistinguishedName(head.issuerName),
+    signedBytes: signed?.whole ?? Buffer.of(),
+  };
 }
 
 function encodeDerSequence(elements: readonly Buffer[]): Buffer<ArrayBuffer> {
