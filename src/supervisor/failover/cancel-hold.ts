@@ -48,7 +48,8 @@ export class CancelHold {
     try {
       await writeHoldCancel(paths.holdCancelFile);
       const [problem, libraries] = await Promise.all([
-        this.#whyNotLoadable(),
+        // A restart after a crash must be fast, so a module that the last server had is tried by the start itself.
+        this.#seen?.isLoaded === true ? null : this.#whyNotLoadable(),
         runShortProgram([...command, "-C", SHARED_PRELOAD_LIBRARIES]),
       ]);
       if (problem !== null) this.recordProblem(problem);
