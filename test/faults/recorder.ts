@@ -2,11 +2,12 @@
  * Writers and a reader that keep books of everything they are told. Two of four writers go wherever the newest reign is,
  * as a good client does; the others stay with whoever says that it is primary for as long as it says so, as the worst
  * clients do: an old primary that still acknowledged would acknowledge to them. Behind a load balancer all of them write only
- * where `/primary` has let them in.
+ * where `/primary` has let them in. One writer of each kind cancels an insert that takes long, and books a success that follows.
  */
 
 import postgres from "postgres";
 import { DeadlineExceeded, within } from "../../src/base/within.ts";
+import { cancelAfter } from "../support/cancel-request.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";
 import type { Health } from "./health-check.ts";
 import type { Acknowledgement, Reading, RowName, StoredRow } from "./judge.ts";
@@ -47,6 +48,8 @@ const ANSWER_MS_MAX = 1_000;
 /** For the books themselves: a busy machine is no reason to lose them. */
 const PATIENT_CONNECT_SECONDS = 30;
 const WRITE_MS_MAX = 1_500;
+/** This is far shorter than any heartbeat timeout, so the cancel reaches a primary that is not fenced yet. */
+const CANCEL_AFTER_MS = 200;
 /** A connection that was given up is kept this long: what still arrives on it is news, too. */
 const LATE_ANSWER_MS_MAX = 15_000;
 const DISK_FULL = "53100";
@@ -145,7 +148,14 @@ export class Recorder {
         continue;
       }
       count += 1;
-      if (!(await this.#insert(sql, { writer, count }, () => this.#choose(place, isStubborn) === place))) {
+      if (
+        !(await this.#insert(
+          sql,
+          this.#server(place),
+          { writer, count },
+          () => this.#choose(place, isStubborn) === place,
+        ))
+      ) {
         this.#throwAway(sql);
         sql = null;
         // Asked anew whether it is still one; the stubborn then come back to the same.
@@ -159,6 +169,7 @@ export class Recorder {
   /** @returns whether to go on with this connection. A late answer is booked all the same. */
   async #insert(
     sql: Sql,
+    server: RecordedServer,
     { writer, count }: { writer: number; count: number },
     isRightPlace: () => boolean,
   ): Promise<boolean> {
@@ -167,7 +178,8 @@ export class Recorder {
     let isAnswered = false;
     const insert = sql<{ server: string; timeline: number }[]>`
       insert into ledger (writer, count) values (${writer}, ${count}) returning server, timeline`;
-    const answer = insert.then(
+    const isCancelling = writer % 2 === 1;
+    const answer = (isCancelling ? cancelAfter(insert, server, CANCEL_AFTER_MS) : insert).then(
       ([row]) => {
         isAnswered = true;
         if (row === undefined) return false;
@@ -287,9 +299,13 @@ export class Recorder {
   }
 
   #connect(index: number, withinSeconds?: number): Sql {
+    return connect(this.#server(index), this.#login, withinSeconds);
+  }
+
+  #server(index: number): RecordedServer {
     const server = this.#servers[index];
     if (server === undefined) throw new Error(`there is no server ${index}`);
-    return connect(server, this.#login, withinSeconds);
+    return server;
   }
 }
 

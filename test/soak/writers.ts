@@ -1,13 +1,15 @@
 /**
  * The application. Each host has a writer that stays with it, and writes whenever PostgreSQL there lets it: a second primary would
  * acknowledge to it. With `clients=balanced` it first waits while `/primary` refuses there.
+ * It cancels a write that takes long, and books a success that follows.
  * Each pooler has a writer and a reader. Times are the machine's, which every host shares.
  */
 import type postgres from "postgres";
 import { messageOf } from "../../src/base/message-of.ts";
 import { within } from "../../src/base/within.ts";
 import { READ_SUFFIX } from "../../src/cluster/pooler/pooler.ts";
-import { connect, TIMELINE } from "../faults/recorder.ts";
+import { connect, type RecordedServer, TIMELINE } from "../faults/recorder.ts";
+import { cancelAfter } from "../support/cancel-request.ts";
 import { LOAD_SCHEMA } from "../support/load/schema.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";
 import { untilTrue } from "../support/until.ts";
@@ -39,6 +41,8 @@ export const POOLER_PORT = 6432;
 const WRITE_PAUSE_MS = 60;
 const LOOK_PAUSE_MS = 200;
 const ANSWER_MS_MAX = 8_000;
+/** This is far shorter than any heartbeat timeout, so the cancel reaches a primary that is not fenced yet. */
+const CANCEL_AFTER_MS = 300;
 /** Longer than any pause. */
 const POOLED_MS_MAX = 45_000;
 /** The second table is updated in place, so that pages change that a standby already has. */
@@ -63,6 +67,8 @@ export function tables(tablespace: string): readonly string[] {
   ];
 }
 
+const serverOf = ({ name, link }: Host): RecordedServer => ({ name, host: link.address, port: 5432 });
+
 export class Writers {
   readonly entries: Entry[] = [];
   readonly pooled: PooledClient[] = [];
@@ -70,6 +76,7 @@ export class Writers {
   hindrances = 0;
   readonly #isTwoPhase: boolean;
   readonly #isBalanced: boolean;
+  readonly #isCancelling: boolean;
   /** The hosts whose writer `/primary` turns away at present. */
   readonly #refusing = new Set<Host>();
   readonly #loops: Promise<void>[] = [];
@@ -81,6 +88,8 @@ export class Writers {
   constructor(shape: Shape) {
     this.#isTwoPhase = shape["two-phase"] === "yes";
     this.#isBalanced = shape.clients === "balanced";
+    // A server that was adopted, or started by an earlier release, may lose cancelled commits until its next restart.
+    this.#isCancelling = shape.origin === "init";
   }
 
   get isPaused(): boolean {
@@ -131,7 +140,7 @@ export class Writers {
   async #stayWith(host: Host): Promise<void> {
     while (!this.#isOver) {
       if (host.isOn) {
-        const sql = connect({ name: host.name, host: host.link.address, port: 5432 }, LOGIN, 3);
+        const sql = connect(serverOf(host), LOGIN, 3);
         // A refusal, a broken connection or silence: nobody has promised anything, and it connects anew.
         await this.#use(sql, host).catch(() => sql.end({ timeout: 0 }));
       }
@@ -180,8 +189,11 @@ export class Writers {
   }
 
   async #use(sql: postgres.Sql, host: Host): Promise<void> {
-    const ask = (text: string, ...values: number[]) =>
-      within(sql.unsafe(text, values), ANSWER_MS_MAX, { clock: realClock, what: "an answer" });
+    const answerOf = <T>(query: Promise<T>) =>
+      within(query, ANSWER_MS_MAX, { clock: realClock, what: "an answer" });
+    const ask = (text: string, ...values: number[]) => answerOf(sql.unsafe(text, values));
+    const askOrCancel = (text: string, ...values: number[]) =>
+      answerOf(cancelAfter(sql.unsafe(text, values), serverOf(host), CANCEL_AFTER_MS));
     for (; !this.#isOver; await Bun.sleep(LOOK_PAUSE_MS)) {
       const isStandby = (await ask("select pg_is_in_recovery() as standby"))[0]?.["standby"] === true;
       const isRefused = !isStandby && this.#isBalanced && (await host.health()) === "refusing";
@@ -198,13 +210,15 @@ export class Writers {
         if (isNew)
           for (const { gid } of await ask("select gid from pg_prepared_xacts where owner = current_user"))
             await ask(`rollback prepared '${gid}'`);
+        // A session's first row is not cancelled, so that a slow server still takes some.
+        const write = this.#isCancelling && !isNew ? askOrCancel : ask;
         isNew = false;
         const [id, sentMs] = [++this.#lastId, Date.now()];
         const isTwoPhase = this.#isTwoPhase && id % 3 === 0;
         if (isTwoPhase) await ask("begin");
-        const [row] = await ask(WRITE, id);
+        const [row] = await write(WRITE, id);
         if (isTwoPhase)
-          for (const end of ["prepare transaction", "commit prepared"]) await ask(`${end} '${id}'`);
+          for (const end of ["prepare transaction", "commit prepared"]) await write(`${end} '${id}'`);
         this.entries.push({
           id,
           host: host.name,
