@@ -9,6 +9,7 @@
 import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
 import { within } from "../base/within.ts";
+import { openPool } from "./driver.ts";
 
 export interface LedgerServer {
   readonly name: string;
@@ -259,7 +260,7 @@ export async function createLedgerDatabase(target: {
   readonly username: string;
   readonly password: string;
 }): Promise<void> {
-  const sql = postgres({
+  const sql = openPool({
     host: target.socketDirectory,
     port: target.port,
     username: "postgres",

@@ -1,9 +1,10 @@
 /** Opens guacamole's SQL sessions to the PostgreSQL on the same host. */
 
-import postgres from "postgres";
+import type postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
 import { within } from "../base/within.ts";
 import { SUPERUSER } from "../cluster/roles/check-role.ts";
+import { openPool } from "./driver.ts";
 import { superuserSessionSettings } from "./session-settings.ts";
 
 export interface SessionTarget {
@@ -63,7 +64,7 @@ export const GUACAMOLE_APPLICATION_NAME = "guacamole";
 /** Creates a session, which does not connect until its first query. */
 export function openSession(target: SessionTarget, options: SessionOptions): postgres.Sql {
   const { socketDirectory, port, user, database } = target;
-  return postgres({
+  return openPool({
     host: socketDirectory,
     port,
     user,
@@ -72,8 +73,6 @@ export function openSession(target: SessionTarget, options: SessionOptions): pos
     idle_timeout: options.idleTimeout,
     max_lifetime: null,
     connect_timeout: options.isPatient === true ? 0 : 5,
-    // The callers retry when there is a reason to, so the driver must not wait before it reconnects.
-    backoff: () => 0,
     fetch_types: false,
     onnotice: () => undefined,
     onparameter: (name: string, value: unknown) => {

@@ -2,11 +2,12 @@
  * Lets a member log in to its local PostgreSQL, whatever users have done to roles and databases. The member
  * tries a fixed list of logins in order, and remembers which one works and why the earlier ones were refused.
  */
-import postgres from "postgres";
+
 import type { Clock } from "../base/clock.ts";
 import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
 import type { SuperuserLoginProblem } from "../cluster/observation.ts";
 import type { Refusal } from "../cluster/status/refusal.ts";
+import { isServerAnswer } from "./driver.ts";
 import { isLockTimeout } from "./status/lock-free-queries.ts";
 import { refusalOf } from "./status/refusals.ts";
 
@@ -47,19 +48,6 @@ const ALL_REFUSED_RETRY_MS_MAX = 15_000;
 
 /** The error codes that mean that the server cannot accept connections at the moment. */
 export const NOT_ACCEPTING_CODES: ReadonlySet<string> = new Set(["ENOENT", "ECONNREFUSED", "57P03"]);
-/**
- * The error codes of an established connection that was closed. Only a new connection shows what state the
- * server is in.
- */
-export const CONNECTION_LOST_CODES: ReadonlySet<string> = new Set([
-  "57P01",
-  "57P02",
-  "CONNECTION_CLOSED",
-  "CONNECTION_ENDED",
-  "CONNECTION_DESTROYED",
-  "ECONNRESET",
-  "EPIPE",
-]);
 
 /** Thrown if PostgreSQL answers, but refuses every login of the member. */
 export class AllLoginsRefused extends Error {
@@ -200,11 +188,7 @@ export class LoginFallbacks {
 function isRefusal(error: unknown): error is Error {
   if (error instanceof LacksPrivilege) return true;
   if (isLockTimeout(error)) return false;
-  return (
-    error instanceof postgres.PostgresError &&
-    !NOT_ACCEPTING_CODES.has(error.code) &&
-    !CONNECTION_LOST_CODES.has(error.code)
-  );
+  return isServerAnswer(error) && !NOT_ACCEPTING_CODES.has(error.code);
 }
 
 /**

@@ -1,5 +1,5 @@
 /** The queries that the probe (`probe.ts`) runs over a single session, and the deadlines that limit them. */
-import postgres from "postgres";
+import type postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
 import { withDeadlineOr } from "../base/within.ts";
@@ -12,6 +12,7 @@ import type {
   ProbedStatus,
   ReplicationProbeResult,
 } from "../cluster/probed-server.ts";
+import { errorCode, isServerAnswer } from "./driver.ts";
 import { openSession, type SuperuserLoginInfo } from "./local-session.ts";
 import {
   AllLoginsRefused,
@@ -136,14 +137,6 @@ export function statusOfFailedProbe(error: unknown, deadlineMs: number): ProbedS
 }
 
 /**
- * Returns the error's code from PostgreSQL, the driver or the operating system, or an empty string if it has
- * none.
- */
-export function errorCode(error: unknown): string {
-  return error instanceof Error && "code" in error && typeof error.code === "string" ? error.code : "";
-}
-
-/**
  * Ignores an error on a connection that is being discarded. The connection is gone however its closing turns
  * out.
  */
@@ -206,7 +199,7 @@ export async function probeOverReplication(
       if (system !== undefined && recovery !== undefined && syncNames !== undefined)
         return parseReplicationProbe(system, recovery.in_hot_standby, syncNames.synchronous_standby_names);
     } catch (error) {
-      if (!(error instanceof postgres.PostgresError)) return null;
+      if (!isServerAnswer(error)) return null;
     } finally {
       sql.end({ timeout: 0 }).catch(ignoreClosed);
     }
@@ -324,7 +317,7 @@ async function readSettingsAndClose(
     const { file_errors: fileErrors, ...others } = row;
     return { ...others, fileErrors };
   } finally {
-    sql.end({ timeout: 0 }).catch(ignoreClosed);
+    await sql.end({ timeout: 0 }).catch(ignoreClosed);
   }
 }
 

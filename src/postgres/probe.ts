@@ -7,7 +7,7 @@
  * login falls back to other logins (`login-fallbacks.ts`). And when a check fails, a second connection finds
  * out whether a lock on a system catalog is the cause.
  */
-import postgres from "postgres";
+import type postgres from "postgres";
 import type { Lsn } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { WalEnd, WalPreparation } from "../cluster/backup/backup.ts";
@@ -29,6 +29,7 @@ import type { LockWait } from "../cluster/status/obstacles.ts";
 import type { Refusal } from "../cluster/status/refusal.ts";
 import { runWalPreparation } from "./backup/prepare.ts";
 import { checkpointUntilShort } from "./checkpoint.ts";
+import { errorCode, isConnectionLost, isServerAnswer } from "./driver.ts";
 import {
   mayStayConnected,
   openSession,
@@ -38,7 +39,6 @@ import {
 } from "./local-session.ts";
 import {
   AllLoginsRefused,
-  CONNECTION_LOST_CODES,
   LacksPrivilege,
   type Login,
   LoginFallbacks,
@@ -62,7 +62,6 @@ import {
   byDeadline,
   type DeadlineExtension,
   DeadlinePassed,
-  errorCode,
   ignoreClosed,
   inTransaction,
   NO_EVENT_TRIGGERS_BY_ROLE,
@@ -92,7 +91,7 @@ import { QuickProber } from "./status/quick-probe.ts";
 import { withoutReadOnlySetting } from "./status/read-only-query.ts";
 import {
   CLOSE_LAST_SESSIONS_QUERY,
-  CONNECTION_CLOSED_CODES,
+  FORK_FAILED_CODES,
   FORK_FAILED_REFUSAL,
   refusalOf,
   whyNoConnectionIsFree,
@@ -246,7 +245,7 @@ export class Probe {
         ];
         return { kind: "closed", detail: error.message, outside, ...(refusal === null ? {} : { refusal }) };
       }
-      if (!CONNECTION_LOST_CODES.has(errorCode(error))) return statusOfFailedProbe(error, deadlineMs);
+      if (!isConnectionLost(error)) return statusOfFailedProbe(error, deadlineMs);
     }
     try {
       return await this.#probeOnce(untilMs);
@@ -675,9 +674,9 @@ export class Probe {
         await this.#byDeadline(untilMs, this.#probeSession.sql.unsafe(CLOSE_LAST_SESSIONS_QUERY)).catch(
           ignoreClosed,
         );
-      if (NOT_ACCEPTING_CODES.has(errorCode(error)) || error instanceof postgres.PostgresError)
+      if (NOT_ACCEPTING_CODES.has(errorCode(error)) || isServerAnswer(error))
         return { ...UNKNOWN_CHECK_RESULT, refusal: refusalOf(error) };
-      if (CONNECTION_CLOSED_CODES.has(errorCode(error)))
+      if (FORK_FAILED_CODES.has(errorCode(error)))
         return { ...UNKNOWN_CHECK_RESULT, refusal: FORK_FAILED_REFUSAL };
       return { connection: "failed", write: "unknown", detail: `connecting failed: ${messageOf(error)}` };
     }
@@ -746,7 +745,7 @@ export class Probe {
         if (withClients) clients = { clients: await this.#byDeadline(untilMs, readClientSymptoms(sql)) };
       }
     } catch (error) {
-      if (error instanceof postgres.PostgresError) return { ...UNKNOWN_CHECK_RESULT, connection: "works" };
+      if (isServerAnswer(error)) return { ...UNKNOWN_CHECK_RESULT, connection: "works" };
       return { connection: "works", write: "failed", detail: `a WAL write failed: ${messageOf(error)}` };
     }
     const write = isPrimary ? "works" : "unknown";
@@ -787,8 +786,8 @@ export class Probe {
       } catch (error) {
         // The role or the database may have been changed since this session logged in, and another login may
         // still work.
-        if (!(error instanceof postgres.PostgresError || error instanceof LacksPrivilege)) throw error;
-        if (CONNECTION_LOST_CODES.has(errorCode(error)) || isLockTimeout(error)) throw error;
+        if (!(isServerAnswer(error) || error instanceof LacksPrivilege)) throw error;
+        if (isLockTimeout(error)) throw error;
       }
     }
     return this.#logins.withFirstWorkingLogin(async (login) => {

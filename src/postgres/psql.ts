@@ -1,6 +1,6 @@
 /**
  * The only code that queries a server through `psql`. It is needed because the supervisor loads no SQL
- * driver, and because the driver does not support channel binding.
+ * driver, and because only a process can be ended while it computes a login.
  */
 import { join } from "node:path";
 import { err, ok, type Result } from "../base/result.ts";

@@ -5,6 +5,7 @@ import postgres from "postgres";
 import { SMALL_ANSWERS_MS_MAX } from "../../src/agent/replication/stream-watch.ts";
 import { defined } from "../../src/base/assert.ts";
 import type { LocalMember } from "../../src/demo/local-cluster.ts";
+import { openPool } from "../../src/postgres/driver.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";
 import { stall } from "./disk-faults.ts";
@@ -199,7 +200,7 @@ async function takeAll(primary: LocalMember, connection: Record<string, string>)
   };
   const sessions: postgres.Sql[] = [];
   for (;;) {
-    const session = postgres({ ...place, connection, max: 1, max_lifetime: null, fetch_types: false });
+    const session = openPool({ ...place, connection, max: 1, max_lifetime: null, fetch_types: false });
     sessions.push(session);
     try {
       await session`select`.simple();

@@ -107,8 +107,8 @@ const TARGET_SESSION_ATTRS = { primary: "read-write", standby: "prefer-standby",
 /** The value of pgJDBC's `targetServerType` for each role. */
 const JDBC_SERVER_TYPES = { primary: "primary", standby: "preferSecondary", any: "any" } as const;
 /**
- * The value of `target_session_attrs` for postgres.js, which accepts a standby as `read-write`, and rejects
- * the value `any`.
+ * The value of `target_session_attrs` for postgres.js, whose version 3 accepts a standby as `read-write`, and
+ * rejects the value `any`.
  */
 const POSTGRES_JS_ATTRIBUTES = { primary: "primary", standby: "prefer-standby", any: undefined } as const;
 
@@ -378,19 +378,19 @@ function postgresJs(addresses: readonly string[], request: ConnectionRequest): s
   if (unreadable !== undefined)
     throw new CliError(
       EXIT.refused,
-      `postgres.js cannot read the IPv6 address ${unreadable} in a connection string.`,
+      `postgres.js 3 cannot read the IPv6 address ${unreadable} in a connection string.`,
       "Give it the hosts and ports of 'guacamole dsn --format keywords' as arrays, in its options host and port.",
     );
   const { database = "", role } = request;
-  // postgres.js does not URL-decode the path. So a name that needs encoding goes into the parameter
+  // postgres.js 3 does not URL-decode the path. So a name that needs encoding goes into the parameter
   // `database`, which postgres.js sends to the server instead of the path.
   const isPathSafe = encodeURIComponent(database) === database && !/^\.\.?$/.test(database);
   return uri(
     addresses,
     { ...request, database: isPathSafe ? database : "" },
     {
-      // A single host gets no role, because with `prefer-standby` postgres.js would never accept that host
-      // while it is the primary.
+      // A single host gets no role, because with `prefer-standby` postgres.js 3 would never accept that
+      // host while it is the primary.
       target_session_attrs: addresses.length > 1 ? POSTGRES_JS_ATTRIBUTES[role] : undefined,
       database: isPathSafe ? undefined : database,
       // `prefer` is the default of the other drivers, whereas postgres.js uses no TLS by default.

@@ -74,7 +74,7 @@ function usageNoticeFor({ format, mode }: ConnectionRequest): string | null {
   if (format === "node-postgres")
     return "ca is the output of 'guacamole certificates ca'. Add pool.on(\"error\", console.error), and a handler on each client that you check out, or an ended session ends the process.";
   if (format === "postgres.js")
-    return "postgres.js 3.4 throws an uncaught TypeError if a session ends inside a transaction, as in a failover. Let the process end, and have it restarted.";
+    return "Unlike version 4, postgres.js 3.4 throws an uncaught TypeError if a session ends inside a transaction, as in a failover. Let the process end, and have it restarted.";
   if (format === "rails" && mode === "transaction")
     return "Transaction pooling has no advisory locks, so nothing keeps two Rails migrations apart. Run one at a time, or connect directly for them.";
   return null;

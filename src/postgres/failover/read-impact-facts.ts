@@ -2,7 +2,7 @@
  * Reads the facts on which the impact of a planned change depends: unlogged tables, sessions and replication
  * slots. No query locks a user's table, and none waits for long.
  */
-import postgres from "postgres";
+
 import { DeadlineExceeded } from "../../base/within.ts";
 import {
   type SessionsAndSlots,
@@ -10,6 +10,7 @@ import {
   type UnloggedTables,
 } from "../../cluster/failover/impact-facts.ts";
 import { MEMBER_SLOT_PREFIX } from "../../cluster/replication/logical-slots.ts";
+import { isServerAnswer } from "../driver.ts";
 import {
   GUACAMOLE_APPLICATION_NAME,
   type SuperuserLoginInfo,
@@ -77,7 +78,7 @@ export async function readUnloggedTables(
       rowsByDatabase.push(await runQuery<TableRow>(database, TABLES_QUERY));
     } catch (error) {
       // After an SQL error or a timeout, this database counts as unread.
-      if (!(error instanceof postgres.PostgresError || error instanceof DeadlineExceeded)) throw error;
+      if (!(isServerAnswer(error) || error instanceof DeadlineExceeded)) throw error;
     }
   }
   const sum = (field: "count" | "filled") =>

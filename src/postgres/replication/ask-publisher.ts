@@ -14,6 +14,7 @@ import {
   splitHost,
 } from "../../cluster/replication/logical-replication.ts";
 import type { ObservedPublisher, PublisherAccess } from "../../cluster/replication/subscriptions.ts";
+import { openPool } from "../driver.ts";
 import { GUACAMOLE_APPLICATION_NAME } from "../local-session.ts";
 import { SUPERUSER } from "../login-fallbacks.ts";
 import { quoteSqlLiteral } from "../quote-sql.ts";
@@ -176,17 +177,14 @@ async function queryPublisherHost<Facts>(
       ? null
       : { rejectUnauthorized: tls !== "require", ...(ca === null ? {} : { ca: ca.value }) },
   );
-  // The driver documents the option `socket`, but its types lack it.
-  const transport = { socket: () => connection.open(), ssl: false };
-  const sql = postgres({
+  const sql = openPool({
     ...address,
-    ...transport,
+    socket: () => connection.open(),
     user,
     database,
     password: () => connection.password(password ?? ""),
     max: 1,
     connect_timeout: 3,
-    backoff: () => 0,
     fetch_types: false,
     onnotice: () => undefined,
     connection: { application_name: GUACAMOLE_APPLICATION_NAME, ...settings },
@@ -206,7 +204,7 @@ async function queryPublisherHost<Facts>(
       error instanceof postgres.PostgresError && error.code === "55P03" ? PUBLISHER_LOCKED : messageOf(error),
     );
   } finally {
-    sql
+    void sql
       .end({ timeout: 0 })
       .catch(() => undefined)
       .then(() => connection.close());

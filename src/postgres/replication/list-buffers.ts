@@ -4,8 +4,8 @@
  * dump sees the function, and nothing waits for a synchronous standby.
  */
 import { BLOCKS_PER_FILE_RANGE, type HotFileRange } from "../../cluster/replication/hot-blocks.ts";
+import { errorCode } from "../driver.ts";
 import { type SuperuserLoginInfo, type SuperuserServer, superuserQueryRunner } from "../local-session.ts";
-import { errorCode } from "../probe-session.ts";
 
 /** Selects a sum that grows whenever other blocks may have entered shared buffers. */
 export const BUFFER_ACTIVITY_QUERY =

@@ -31,6 +31,7 @@ import {
 } from "../../cluster/replication/table-record.ts";
 import type { LogicalStatement, ObservedLogicalReplication } from "../../cluster/roles/catalog.ts";
 import type { DatabaseContentsRequest } from "../../cluster/roles/declared.ts";
+import { isServerAnswer } from "../driver.ts";
 import { quoteSqlIdentifier, quoteSqlLiteral } from "../quote-sql.ts";
 import {
   askPublisher,
@@ -166,7 +167,7 @@ async function hasRows(sql: postgres.Sql, { schema, table }: TableDefinition): P
     for (const { name } of storageTables) await sql.unsafe(`COPY ${name} TO '/dev/full'`);
     return false;
   } catch (error) {
-    if (error instanceof postgres.PostgresError) return true;
+    if (isServerAnswer(error)) return true;
     throw error;
   }
 }
@@ -342,7 +343,7 @@ export async function withLocalSlot(
     await subscribe();
   } catch (error) {
     // The slot stays if the error is not PostgreSQL's answer, because the subscription may then exist.
-    if (error instanceof postgres.PostgresError) await source.unsafe(dropSlotSql(slot));
+    if (isServerAnswer(error)) await source.unsafe(dropSlotSql(slot));
     throw error;
   }
 }

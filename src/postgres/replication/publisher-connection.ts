@@ -59,8 +59,7 @@ export class PublisherConnection {
     socket.on("data", (bytes: Buffer) => {
       if (this.#received.length <= LOGIN_BYTES_MAX) this.#received = Buffer.concat([this.#received, bytes]);
     });
-    // The driver takes the address for its errors from the socket.
-    return Object.assign(socket, { host, port });
+    return socket;
   }
 
   /**
@@ -102,13 +101,13 @@ function nextEvent<Value = void>(socket: Socket, event: string): Promise<Value> 
   });
 }
 
-/** Returns the iteration counts in a server's messages. It reads them as leniently as the driver does. */
+/** Returns the iteration counts in a server's messages. It reads them more leniently than the driver does. */
 function scramIterationsIn(bytes: Buffer): readonly number[] {
   const counts: number[] = [];
   for (let rest = bytes; rest.length >= 9; rest = rest.subarray(1 + rest.readUInt32BE(1))) {
     if (rest[0] !== AUTHENTICATION || rest.readUInt32BE(5) !== SASL_CONTINUE) continue;
     for (const attribute of rest.toString("utf8", 9, 1 + rest.readUInt32BE(1)).split(",")) {
-      // biome-ignore lint/correctness/useParseIntRadix: the driver gives no radix, so it accepts hexadecimal.
+      // biome-ignore lint/correctness/useParseIntRadix: a count in hexadecimal is refused too.
       if (attribute.startsWith("i")) counts.push(Number.parseInt(attribute.slice(2)));
     }
   }

@@ -9,11 +9,12 @@
  * affect a superuser's statement.
  */
 import { randomBytes } from "node:crypto";
-import postgres from "postgres";
+import type postgres from "postgres";
 import type { Clock } from "../../base/clock.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { withDeadlineOr } from "../../base/within.ts";
 import type { RowFilter } from "../../cluster/replication/publications.ts";
+import { isServerAnswer } from "../driver.ts";
 import { quoteSqlIdentifier, quoteSqlLiteral } from "../quote-sql.ts";
 
 /** A row filter to check, with everything that PostgreSQL's answer depends on. */
@@ -143,7 +144,7 @@ export class RowFilterChecker {
         untilMs: Number.POSITIVE_INFINITY,
       };
     } catch (error) {
-      if (!(error instanceof postgres.PostgresError)) throw error;
+      if (!isServerAnswer(error)) throw error;
       const message = [error.message, error.detail].filter((each) => each !== undefined).join(". ");
       return {
         verdict: err(message.replace(/\.$/, "").slice(0, MESSAGE_CHARACTERS_MAX)),

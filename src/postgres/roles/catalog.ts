@@ -24,6 +24,7 @@ import {
 } from "../../cluster/roles/catalog.ts";
 import type { DatabaseContentsRequest, DatabaseSpec } from "../../cluster/roles/declared.ts";
 import { maskedText } from "../../cluster/spec/secrets.ts";
+import { isServerAnswer } from "../driver.ts";
 import { mayStayConnected, openAsSuperuser, type SuperuserAccess } from "../local-session.ts";
 import { IDLE_POOLED_SESSIONS, TERMINATE_IDLE_POOLED_QUERY } from "../pooler/login-function.ts";
 import { dropSlots } from "../replication/ask-publisher.ts";
@@ -357,7 +358,7 @@ export class Catalog {
         return { ...inside, logical: await readLogicalReplication(sql, logical, home().major, clock, judge) };
       });
     } catch (error) {
-      if (error instanceof postgres.PostgresError) return null;
+      if (isServerAnswer(error)) return null;
       throw error;
     }
   }
@@ -528,9 +529,7 @@ export class Catalog {
       }
       // The driver attaches the statement to its errors, and the statement may contain a verifier. So only
       // the masked message is passed on.
-      throw error instanceof postgres.PostgresError
-        ? error
-        : new Error(messageOf(error).replace(VERIFIER_PATTERN, "***"));
+      throw isServerAnswer(error) ? error : new Error(messageOf(error).replace(VERIFIER_PATTERN, "***"));
     }
   }
 
@@ -593,7 +592,7 @@ async function failureOf(work: () => Promise<unknown>): Promise<CatalogFailure |
     await work();
     return null;
   } catch (error) {
-    if (!(error instanceof postgres.PostgresError)) throw error;
+    if (!isServerAnswer(error)) throw error;
     const { code, message, detail, hint } = error;
     const fullMessage = [message, detail, hint]
       .filter((each) => each !== undefined && each !== "")

@@ -3,10 +3,10 @@
  * memory, and takes no lock. As long as its result is the same as just before the last full probe, the result
  * of that full probe is still valid, because no catalog changes without WAL.
  */
-import postgres from "postgres";
+
 import type { Clock } from "../../base/clock.ts";
 import type { ChangeIndicators, ProbedServer } from "../../cluster/probed-server.ts";
-import { CONNECTION_LOST_CODES } from "../login-fallbacks.ts";
+import { isServerAnswer } from "../driver.ts";
 import { IS_DROPPING_DATABASE, type ProbeRow } from "../probe-query.ts";
 import { parseProbeRow } from "../probe-row.ts";
 import { AS_PREPARED_STATEMENT, byDeadline, type ProbeSession, probeOverSession } from "../probe-session.ts";
@@ -119,7 +119,7 @@ export class QuickProber {
         )
       )[0];
     } catch (error) {
-      if (error instanceof postgres.PostgresError && !CONNECTION_LOST_CODES.has(error.code)) return undefined;
+      if (isServerAnswer(error)) return undefined;
       throw error;
     }
   }

@@ -37,10 +37,10 @@ function causeOf({ code, file }: postgres.PostgresError): RefusalCause | null {
 
 /**
  * The errors that show that the postmaster cannot fork. It then sends an error without a SQLSTATE, and closes
- * the connection before it has read from it. The member notices only the closing. A server that crashes also
- * closes connections, but the supervisor reports that exit.
+ * the connection before it has read from it. The member notices the closing, or that the error is in the
+ * format of an old protocol. A server that crashes also closes connections, but the supervisor reports that exit.
  */
-export const CONNECTION_CLOSED_CODES: ReadonlySet<string> = new Set(["ECONNRESET", "EPIPE"]);
+export const FORK_FAILED_CODES: ReadonlySet<string> = new Set(["ECONNRESET", "EPIPE", "PROTOCOL_ERROR"]);
 
 export const FORK_FAILED_REFUSAL: Refusal = {
   cause: "full",

@@ -198,7 +198,8 @@ describeLife(
           expect(await ask(life, "SHOW search_path")).not.toBe("mine");
           // A dump begins with this statement.
           await client.ask("SELECT set_config('search_path', '', false)");
-          expect(await client.ask("SELECT 'alive'")).toContain(isKept ? "CONNECTION_CLOSED" : "alive");
+          const isAlive = (await client.ask("SELECT 'alive'")) === "alive";
+          expect([isAlive, client.hasEnded]).toEqual([!isKept, isKept]);
         });
       },
     );

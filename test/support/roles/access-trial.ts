@@ -6,6 +6,7 @@ import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import postgres from "postgres";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
+import { openPool } from "../../../src/postgres/driver.ts";
 import { type ClusterLife, socketOf } from "../cluster-life.ts";
 import { WAIT_MS_MAX } from "../limits.ts";
 import { bareEnvironment, testedBinary } from "../tested-binary.ts";
@@ -393,7 +394,7 @@ export class AccessTrial {
   }
 
   async #opened({ role, login, password }: Credential): Promise<readonly Access[]> {
-    const sql = postgres({
+    const sql = openPool({
       host: this.#member.host.address,
       port: this.#member.postgresPort,
       database: "shop",

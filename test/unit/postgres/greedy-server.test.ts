@@ -31,6 +31,8 @@ afterAll(() => {
   rmSync(directory, { recursive: true });
 });
 
+const padding = (bytes: number) => serverMessage("S", Buffer.from(`padding\0${"x".repeat(bytes)}\0`));
+
 async function errorOf(server: GreedyServer, source: Partial<SubscriptionSpec["source"]> = {}) {
   const hosts = [`${GREEDY_HOST}:${server.port}`];
   const spec: SubscriptionSpec = {
@@ -86,19 +88,30 @@ test("no login begins without the TLS that the subscription demands", async () =
 });
 
 test("a demand behind many other messages is refused", async () => {
-  const status = serverMessage("S", Buffer.from(`padding\0${"x".repeat(200_000)}\0`));
   using server = await startGreedyServer((socket, challenge) =>
-    socket.write(Buffer.concat([status, challenge(ENDLESS)])),
+    socket.write(Buffer.concat([...Array(200).fill(padding(1_000)), challenge(ENDLESS)])),
   );
   expect(await errorOf(server)).toContain(NO_PROTOCOL);
   expect(derivedIterations()).toEqual([]);
 });
 
+test("a demand behind one long message is refused", async () => {
+  using server = await startGreedyServer((socket, challenge) =>
+    socket.write(Buffer.concat([padding(200_000), challenge(ENDLESS)])),
+  );
+  expect(await errorOf(server)).toContain("invalid length");
+  expect(derivedIterations()).toEqual([]);
+});
+
 test("a publisher that repeats its challenge gets one computation", async () => {
+  // The driver reads the second challenge only when the first computation has ended.
+  derive.mockImplementationOnce((_password, _salt, _iterations, bytes, _digest, done) =>
+    done(null, Buffer.alloc(bytes)),
+  );
   using server = await startGreedyServer((socket, challenge) =>
     socket.write(Buffer.concat(Array(50).fill(challenge(`i=${SCRAM_ITERATIONS_MAX}`)))),
   );
-  expect(await errorOf(server)).toContain(NO_PROTOCOL);
+  expect(await errorOf(server)).toContain("out of order");
   expect(derivedIterations()).toEqual([SCRAM_ITERATIONS_MAX]);
 });
 
@@ -106,6 +119,15 @@ test("a publisher that hangs up after its challenge gets one login", async () =>
   using server = await startGreedyServer((socket, challenge) => socket.end(challenge("i=4096")));
   expect(await errorOf(server)).toBe("the publisher closed the connection");
   expect([server.logins(), derivedIterations()]).toEqual([1, [4096]]);
+});
+
+test("a publisher without a free connection gets one login, and its refusal is reported", async () => {
+  const full = serverMessage(
+    "E",
+    Buffer.from("SFATAL\0VFATAL\0C53300\0Msorry, too many clients already\0\0"),
+  );
+  using server = await startGreedyServer((socket) => socket.end(full));
+  expect([await errorOf(server), server.logins()]).toEqual(["sorry, too many clients already", 1]);
 });
 
 test("a source's verifier with endless iterations is not computed", async () => {

@@ -8,12 +8,12 @@ let sql;
 /** The driver replaces an idle connection that has ended. `commit` tells of it, as the drivers without a pool do. */
 let session;
 
-/** As the manual says: such a query was not sent, and is repeated. */
+/** The driver tells why a connection was closed only in the cause of its error. */
 function query(text) {
   return sql
     .unsafe(text, [], { prepare: true, simple: false })
     .values()
-    .catch((error) => (error.code === "CONNECT_TIMEOUT" ? query(text) : Promise.reject(error)));
+    .catch((error) => Promise.reject(error.cause ?? error));
 }
 
 async function close() {
@@ -30,7 +30,7 @@ await answerVerbs({
     const onclose = () => {
       own.hasEnded = true;
     };
-    // One connection: each of a pool meets a dead host once.
+    // One connection, so that `onclose` tells of this session.
     sql = postgres(string, { max: 1, onclose });
     await query("SELECT 1");
     own.hasEnded = false;
