@@ -1,10 +1,11 @@
-# Everything here needs node, npm, make, a C compiler and PostgreSQL: Bun is brought by npm into .tools, PostgreSQL is the one found on the
+# Everything here needs Node.js 26, npm, make, a C compiler and PostgreSQL: Bun is brought by npm into .tools, PostgreSQL is the one found on the
 # machine or, where there is none, one from conda-forge, brought by micromamba. No root, no writable HOME.
 
 ifneq ($(findstring ',$(CURDIR)),)
 $(error Bun cannot load a macro from a path with an apostrophe, such as $(CURDIR). Move the clone to a path without one)
 endif
 
+NODE_MAJOR_MIN := 26
 BUN_VERSION := 1.5.0
 # Relative, as every path that make or a shell reads here: the directory of the clone may have blanks in its name.
 TOOLS := .tools
@@ -90,8 +91,12 @@ help: ## Show this list
 
 setup: $(PACKAGES_STAMP) ## Install the pinned Bun and the packages (other targets do this when needed)
 
+HOW_TO_GET_NODE := Get it from nodejs.org or conda-forge, as docs/development.md describes.
+
 $(BUN_STAMP):
-	@command -v npm >/dev/null || { echo "make: npm is missing; install node and npm (Debian: apt-get install nodejs npm)" >&2; exit 1; }
+	@found="$$(node --version 2>/dev/null)"; major="$${found#v}"; [ "$${major%%.*}" -ge $(NODE_MAJOR_MIN) ] 2>/dev/null || { \
+	  echo "make: Node.js $(NODE_MAJOR_MIN) or later is needed, and PATH has $${found:-none}. $(HOW_TO_GET_NODE)" >&2; exit 1; }
+	@command -v npm >/dev/null || { echo "make: npm is missing. It comes with Node.js. $(HOW_TO_GET_NODE)" >&2; exit 1; }
 	@echo "setup: Bun $(BUN_VERSION) from npm"
 	@mkdir -p $(TOOLS)
 	@npm install --prefix $(TOOLS) --no-save --no-audit --no-fund --ignore-scripts --loglevel=error bun@$(BUN_VERSION)

@@ -19,6 +19,9 @@ jobs:
         directory: [".", src/packaging/notices, src/packaging/site, test/mutants/stryker]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
+    # The runner's own Node.js may be too old for make.
+    container:
+      image: node:26-bookworm
     steps:
       - uses: actions/checkout@v6
         with:

@@ -22,7 +22,7 @@ jobs:
     timeout-minutes: 100
     # The tests need root on Debian 12, and make namespaces, mounts and containers of their own.
     container:
-      image: node:22-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     steps:
       # The tests build earlier releases from the history.

@@ -62,7 +62,7 @@ jobs:
     timeout-minutes: 45
     # podman mounts the images' layers, which cannot lie on the container's own overlay.
     container:
-      image: node:22-bookworm
+      image: node:26-bookworm
       options: --privileged --init --volume /var/lib/containers
     steps:
       - uses: actions/checkout@v6

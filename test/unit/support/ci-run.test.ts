@@ -1,7 +1,7 @@
 /** `.ci/run` with stand-ins for make and for Debian's tools: however they end, its last line and its exit code say the same. */
 
 import { afterEach, beforeEach, expect, test } from "bun:test";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ROOT } from "../../support/source-tree.ts";
@@ -30,13 +30,15 @@ afterEach(() => rmSync(directory, { recursive: true }));
 
 function start(make: string, standIns: Readonly<Record<string, string>> = {}, args: readonly string[] = []) {
   const all = {
-    ...{ id: "echo 1000", node: "", npm: "" },
+    ...{ id: "echo 1000", node: "echo v26.0.0", npm: "" },
     ...{ "apt-get": "exit 100", "dpkg-query": "echo installed", make: `${MAKE}${make}` },
     ...standIns,
   };
   for (const [name, script] of Object.entries(all))
     writeFileSync(join(directory, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
-  return Bun.spawn(["bash", join(ROOT, ".ci/run"), ...args], {
+  // The copy finds no Node.js that an earlier run has put into the clone.
+  cpSync(join(ROOT, ".ci"), join(directory, ".ci"), { recursive: true });
+  return Bun.spawn(["bash", join(directory, ".ci/run"), ...args], {
     env: { PATH: `${directory}:${process.env["PATH"]}`, TMPDIR: directory, RECORD: "1" },
     stdio: ["ignore", "pipe", "ignore"],
   });
@@ -68,6 +70,12 @@ test.each([
 ])("sums the counts of both depths when %s", async (_what, quick, rest, last, code) => {
   const make = `REST='${rest}'${MAKE}count "7 passed, 0 failed"; ${quick}`;
   expect(await endOf(start("", { make }))).toMatchObject({ last, code });
+});
+
+test("runs no test on an older Node.js, if 26 cannot be fetched", async () => {
+  const run = start('count "7 passed, 0 failed"', { node: "echo v25.9.0", micromamba: "exit 1" });
+  expect(await endOf(run)).toMatchObject({ last: "0 passed, 1 failed", code: 1 });
+  expect(existsSync(join(directory, "asked"))).toBe(false);
 });
 
 test("fails with the runner's count when the time is over", async () => {
