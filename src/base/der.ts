@@ -9,7 +9,7 @@ export function parseDerElements(
   der: Buffer,
 ): readonly { readonly tag: number; readonly whole: Buffer; readonly contents: Buffer }[] {
   const elements = [];
-  for (let at = 0; at < der.length; ) {
+  for (let at = 0; at < der.length;) {
     const firstLengthByte = der.readUInt8(at + 1);
     const lengthBytes = firstLengthByte < 0x80 ? 0 : firstLengthByte - 0x80;
     const contentsStart = at + 2 + lengthBytes;

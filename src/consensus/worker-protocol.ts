@@ -76,8 +76,7 @@ export type ToWorker =
 
 /** The result of a call between members. */
 export type Answer =
-  | { readonly ok: true; readonly value: unknown }
-  | { readonly ok: false; readonly message: string };
+  { readonly ok: true; readonly value: unknown } | { readonly ok: false; readonly message: string };
 
 export type FromWorker =
   | { readonly type: "clock"; readonly requestId: RequestId; readonly nowMs: number }
@@ -129,8 +128,7 @@ export type FromWorker =
   | { readonly type: "closed" };
 
 export type BackupResult =
-  | { readonly ok: true; readonly backup: StateBackup }
-  | { readonly ok: false; readonly message: string };
+  { readonly ok: true; readonly backup: StateBackup } | { readonly ok: false; readonly message: string };
 
 /** The exit code after the disk has failed during a durable write (sysexits: EX_IOERR). */
 export const EXIT_DISK_FAILED = 74;

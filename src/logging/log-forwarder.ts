@@ -97,7 +97,7 @@ export class LogForwarder {
   }
 
   async #run(): Promise<void> {
-    for (let isFinalPass = false; !isFinalPass; ) {
+    for (let isFinalPass = false; !isFinalPass;) {
       isFinalPass = this.#isStopping;
       this.#wakeUp = Promise.withResolvers();
       await this.#reportingErrors(() => this.#poll(isFinalPass));
@@ -154,7 +154,7 @@ export class LogForwarder {
   async #forward(isFinalPass: boolean): Promise<boolean> {
     const { output } = this.#log;
     const untilMs = this.#clock.nowMs() + (isFinalPass ? FINAL_FORWARD_MS_MAX : BATCH_INTERVAL_MS);
-    for (let hasMore = true; hasMore; ) {
+    for (let hasMore = true; hasMore;) {
       hasMore = false;
       for (const [id, followed] of [...this.#followed]) {
         if (output.isBehind) await this.#untilCaughtUp(untilMs);

@@ -164,7 +164,7 @@ async function writeAll(
   bytes: Uint8Array,
   state: { readonly failure: Error | null; onDrain: () => void },
 ): Promise<void> {
-  for (let written = 0; written < bytes.byteLength; ) {
+  for (let written = 0; written < bytes.byteLength;) {
     if (state.failure !== null) throw state.failure;
     const drained = new Promise<void>((resolve) => {
       state.onDrain = resolve;

@@ -21,8 +21,7 @@ export interface OutboxLimits {
  * - `once`: the frame must not be dropped, because it is never sent again (a call or an answer).
  */
 export type DeliveryPolicy =
-  | { readonly kind: "urgent" | "repeated" | "once" }
-  | { readonly kind: "latest"; readonly topic: string };
+  { readonly kind: "urgent" | "repeated" | "once" } | { readonly kind: "latest"; readonly topic: string };
 
 interface QueuedFrame {
   readonly delivery: DeliveryPolicy;

@@ -21,7 +21,7 @@ export async function checkpointUntilShort(
   checkpoint: () => PromiseLike<unknown>,
   clock: Clock,
 ): Promise<void> {
-  for (let previousDurationMs = Number.POSITIVE_INFINITY; ; ) {
+  for (let previousDurationMs = Number.POSITIVE_INFINITY; ;) {
     const startedAtMs = clock.nowMs();
     await checkpoint();
     const durationMs = clock.nowMs() - startedAtMs;

@@ -161,7 +161,7 @@ export async function byDeadline<T>(
   work: Promise<T>,
   extendDeadline?: DeadlineExtension,
 ): Promise<T> {
-  for (let remainingMs = Math.max(0, untilMs - clock.nowMs()); ; ) {
+  for (let remainingMs = Math.max(0, untilMs - clock.nowMs()); ;) {
     const result = await withDeadlineOr(work, remainingMs, clock, (): typeof TIMED_OUT => TIMED_OUT);
     if (result !== TIMED_OUT) return result;
     remainingMs = (await extendDeadline?.()) ?? 0;

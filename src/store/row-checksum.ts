@@ -93,7 +93,7 @@ export function* rowsOf(
     `SELECT rowid AS rowid, * FROM ${table} WHERE rowid > ? ORDER BY rowid LIMIT ${batchSize}`,
   );
   try {
-    for (let afterRowId = Number.MIN_SAFE_INTEGER; ; ) {
+    for (let afterRowId = Number.MIN_SAFE_INTEGER; ;) {
       const rows = readBatch.all(afterRowId);
       yield* rows;
       const last = rows.at(-1);

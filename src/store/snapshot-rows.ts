@@ -28,7 +28,7 @@ export function* readRows(database: StoreDatabase): Generator<SnapshotRecord> {
   const { drizzle: db } = database;
   const state = readStateText(database);
   if (state !== null) yield ["state", state];
-  for (let afterId = 0; ; ) {
+  for (let afterId = 0; ;) {
     const rows = db
       .select()
       .from(smEvent)

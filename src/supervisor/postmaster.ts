@@ -528,7 +528,7 @@ export class Postmaster {
     if (limit.whileAdvancing) this.#extendableStop = stop;
     this.#signal("SIGINT");
     try {
-      for (let nowMs = clock.nowMs(), checkedAtMs = nowMs; nowMs < stop.untilMs; ) {
+      for (let nowMs = clock.nowMs(), checkedAtMs = nowMs; nowMs < stop.untilMs;) {
         if (await this.#exitsWithin(exited.promise, PROCESS_POLL_MS)) return true;
         nowMs = clock.nowMs();
         stop.pollCheckpoint(nowMs);

@@ -53,14 +53,7 @@ import type { Stage } from "./stage.ts";
 
 const LOAD_PARTS = ["throughput", "pooler", "recovery", "cache"] as const;
 type Part =
-  | ConsensusPart
-  | (typeof LOAD_PARTS)[number]
-  | "idle"
-  | "hosts"
-  | "major"
-  | "archive"
-  | "tenfold"
-  | "leak";
+  ConsensusPart | (typeof LOAD_PARTS)[number] | "idle" | "hosts" | "major" | "archive" | "tenfold" | "leak";
 
 const ROOT = resolve(import.meta.dir, "../..");
 const PICTURE = join(import.meta.dir, "consensus/latency-over-load.svg");

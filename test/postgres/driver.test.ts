@@ -31,7 +31,7 @@ describePrimary((primary) => {
       // No limit of a role or a database applies to a superuser, so the test fills the server.
       const sessions: ReturnType<typeof open>[] = [];
       try {
-        for (let error: unknown = null; error === null; ) {
+        for (let error: unknown = null; error === null;) {
           const session = open("postgres", { isPatient: true });
           sessions.push(session);
           error = await failureOf(session.unsafe("SELECT"));

@@ -34,7 +34,7 @@ export abstract class ClusterStory {
   /** Waits until nothing is in the way. `SHOW=1` prints what is, whenever that changes. */
   async untilNoneOf(what: string, obstacles: () => Promise<readonly string[]>): Promise<void> {
     let last = "";
-    for (const deadlineMs = realClock.nowMs() + WAIT_MS_MAX; realClock.nowMs() < deadlineMs; ) {
+    for (const deadlineMs = realClock.nowMs() + WAIT_MS_MAX; realClock.nowMs() < deadlineMs;) {
       const found = await obstacles();
       if (found.length === 0) return;
       const text = found.join("\n");

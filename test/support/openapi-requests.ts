@@ -1,5 +1,5 @@
 /** Requests as an OpenAPI document describes them, and requests that are nearly so: for tests that ask a server anything. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { AccessRequirement } from "../../src/api/http/access.ts";
 
 export interface Schema {

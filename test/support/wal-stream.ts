@@ -66,7 +66,7 @@ export class WalStream {
     const checksum = crc32c(view, 0, CHECKSUM_AT, crc32c(view, RECORD_HEADER_BYTES, length));
     record.writeUInt32LE(checksum, CHECKSUM_AT);
     const { pageBytes } = this.#form;
-    for (let done = 0; done < length; ) {
+    for (let done = 0; done < length;) {
       if (this.#end % pageBytes === 0) this.#beginPage(done === 0 ? 0 : length - done);
       if (done === 0) this.#previous = this.#end;
       const count = record.copy(this.#bytes, this.#end, done, done + pageBytes - (this.#end % pageBytes));

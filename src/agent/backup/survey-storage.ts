@@ -100,7 +100,7 @@ export async function surveyStorage(
   const { cut } = decision;
   // The search of a large archive has no deadline. It is awaited for as long as its host reports progress.
   const lookAtWal = async (store: MemberStore, cut: WalRemovalBoundary) => {
-    for (let filesSeen = 0; ; ) {
+    for (let filesSeen = 0; ;) {
       const look = await ask(store.id, REMOVE_EXPIRED, {
         step: { kind: "look-at-wal", cut },
         expiryId: null,

@@ -108,7 +108,7 @@ export class WarmLoop extends LoopBase<WarmLoopOptions> implements SideLoop {
    * from the new list. That is harmless, because a new list starts another iteration anyway.
    */
   async #fetchHotBlockList(primaryId: MemberId): Promise<readonly HotFileRange[]> {
-    for (const parts: HotFileRange[] = []; ; ) {
+    for (const parts: HotFileRange[] = []; ;) {
       const batch = await this.options.ask(primaryId, HOT_BLOCKS, { from: parts.length });
       if (!batch.ok) throw new Error(`the primary has not sent its list of hot blocks: ${batch.error}`);
       parts.push(...batch.value);

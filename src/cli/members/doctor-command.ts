@@ -86,7 +86,7 @@ async function checkPasswords(client: Client) {
   const code = "placeholder-password";
   const roles: string[] = [];
   try {
-    for (let from: number | null = 0; from !== null; ) {
+    for (let from: number | null = 0; from !== null;) {
       const page: { roles: readonly string[]; next: number | null } = await client.get(
         "/v1/access/placeholder-passwords",
         { query: { from }, deadlineMs: VALIDATION_DEADLINE_MS },

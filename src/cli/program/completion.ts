@@ -15,8 +15,7 @@ export interface CompletionCommand {
  * The values that can be completed: either a fixed list, or a kind of name that is fetched from the cluster.
  */
 export type CompletionValues =
-  | { readonly choices: readonly string[] }
-  | { readonly kind: string; readonly suffix?: string };
+  { readonly choices: readonly string[] } | { readonly kind: string; readonly suffix?: string };
 
 export type Shell = "bash" | "zsh" | "fish";
 

@@ -79,8 +79,7 @@ export interface FollowedServer {
 type FileReference = { readonly file: string };
 type SourceBlock = { readonly source: string; readonly password?: FileReference; readonly slot?: string };
 type FollowBlock =
-  | { readonly site: string; readonly hosts: readonly string[]; readonly secret: FileReference }
-  | SourceBlock;
+  { readonly site: string; readonly hosts: readonly string[]; readonly secret: FileReference } | SourceBlock;
 
 const API_PORT = 8008;
 const SECRET_LENGTH_MIN = 20;

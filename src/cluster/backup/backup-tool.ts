@@ -35,8 +35,7 @@ export interface PgBackRest {
  * used.
  */
 export type ConfiguredBackupTool =
-  | PgBasebackup
-  | (Omit<PgBackRest, "stanza"> & { readonly stanza: string | null });
+  PgBasebackup | (Omit<PgBackRest, "stanza"> & { readonly stanza: string | null });
 
 /** The part of a member's status that describes its backup tool. */
 export interface BackupToolReport {

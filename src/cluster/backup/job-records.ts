@@ -69,14 +69,7 @@ export interface JobRecord {
  * to the present.
  */
 export type RunCause =
-  | "schedule"
-  | "first"
-  | "restore"
-  | "promotion"
-  | "major"
-  | "gap"
-  | "tablespace"
-  | "rehearsal";
+  "schedule" | "first" | "restore" | "promotion" | "major" | "gap" | "tablespace" | "rehearsal";
 
 /** A run of a job, as the leader proposes it. */
 export interface DueRun {

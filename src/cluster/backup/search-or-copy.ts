@@ -81,8 +81,7 @@ export interface SearchOrCopyReport extends Pick<RestoreTestReport, "operationId
 }
 
 export type SearchOrCopyWork =
-  | { readonly search: WalSearchRequest }
-  | { readonly copy: TemporaryCopyRequest };
+  { readonly search: WalSearchRequest } | { readonly copy: TemporaryCopyRequest };
 
 export type SearchOrCopyQuestion =
   | ({ readonly kind: "begin-look-back"; readonly operationId: string } & SearchOrCopyWork)

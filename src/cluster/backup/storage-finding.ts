@@ -4,5 +4,4 @@
  * read.
  */
 export type StorageFinding =
-  | { readonly place: string; readonly has: string }
-  | { readonly place: string; readonly problem: string };
+  { readonly place: string; readonly has: string } | { readonly place: string; readonly problem: string };

@@ -27,8 +27,7 @@ export interface DataDirectoryFacts {
  * since it was copied, so the old directory is no evidence about it.
  */
 export type CopyVerdict =
-  | { readonly kind: "same" | "continued" }
-  | { readonly kind: "torn" | "outdated"; readonly why: string };
+  { readonly kind: "same" | "continued" } | { readonly kind: "torn" | "outdated"; readonly why: string };
 
 /**
  * @param findOutdatedFile returns a file of which the copy lacks the latest version, or null. It is called

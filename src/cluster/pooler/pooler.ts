@@ -126,14 +126,7 @@ export interface PoolerPause {
  * - `unknown`: the supervisor has not reported yet, or not for some seconds.
  */
 export type PoolerState =
-  | "starting"
-  | "serving"
-  | "read-only"
-  | "paused"
-  | "failing"
-  | "closed"
-  | "down"
-  | "unknown";
+  "starting" | "serving" | "read-only" | "paused" | "failing" | "closed" | "down" | "unknown";
 
 /** The pooler's part of a member's status. */
 export interface PoolerStatus {

@@ -8,8 +8,7 @@ import { directoryOfPlainCopy } from "../parameters/judge-commands.ts";
  * pgBackRest stanza's `repository` is null, because WAL goes into all repositories.
  */
 export type ArchiveLocation =
-  | { readonly kind: "directory"; readonly directory: string; readonly isManaged: boolean }
-  | PgBackRest;
+  { readonly kind: "directory"; readonly directory: string; readonly isManaged: boolean } | PgBackRest;
 
 /**
  * A placeholder for the archive command of a server that has an `archive_library`. It reveals neither a

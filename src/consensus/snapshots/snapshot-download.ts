@@ -133,13 +133,13 @@ export class SnapshotDownload {
     this.#bulkConnection = bulk;
     const file = openSync(path, "a", 0o600);
     try {
-      for (let offset = sizeOf(path); offset < bytes; ) {
+      for (let offset = sizeOf(path); offset < bytes;) {
         const chunk = await bulk.call(READ_METHOD, { id, offset }, CHUNK_DEADLINE_MS);
         if (this.#currentDownload !== download) return;
         const isChunk =
           chunk instanceof Uint8Array && chunk.byteLength > 0 && chunk.byteLength <= CHUNK_BYTES;
         if (!isChunk || offset + chunk.byteLength > bytes) throw new Error("that is no chunk of it");
-        for (let written = 0; written < chunk.byteLength; )
+        for (let written = 0; written < chunk.byteLength;)
           written += writeSync(file, chunk, written, chunk.byteLength - written);
         offset += chunk.byteLength;
       }

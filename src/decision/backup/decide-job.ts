@@ -40,13 +40,7 @@ export type JobDecision =
   | { readonly kind: "hold"; readonly reason: JobHoldReason };
 
 type JobHoldReason =
-  | "running"
-  | "no-primary"
-  | "restoring"
-  | "upgrading"
-  | "backup-first"
-  | "archive-first"
-  | "set-up-first";
+  "running" | "no-primary" | "restoring" | "upgrading" | "backup-first" | "archive-first" | "set-up-first";
 
 /**
  * A time in the cluster state that is further in the future than this comes from a wrong clock. Such a time

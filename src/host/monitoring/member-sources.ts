@@ -99,7 +99,7 @@ export function createMemberBundleFile(
 async function latestEvents(consensus: Consensus): Promise<FileContent> {
   let latestStored: readonly StoredEvent[] = [];
   let count = 0;
-  for (let afterId = 0; ; ) {
+  for (let afterId = 0; ;) {
     const page = await consensus.readEvents(afterId, EVENTS_MAX);
     const last = page.at(-1);
     if (last === undefined) break;

@@ -335,7 +335,7 @@ function compareOpenFiles(ours: number, theirs: number, isHistory: boolean): Com
 }
 
 function readAt(file: number, chunk: Buffer, position: number, length: number): Buffer {
-  for (let done = 0; done < length; ) {
+  for (let done = 0; done < length;) {
     const count = readSync(file, chunk, done, length - done, position + done);
     if (count === 0) throw new Error("a file became shorter while it was read");
     done += count;
@@ -354,7 +354,7 @@ function copyAll(source: number, copy: number, { isSparse }: { readonly isSparse
     const bytes = readAt(source, chunk, at, Math.min(CHUNK_BYTES, size - at));
     // The last byte is always written, because that gives the copy its full length.
     const holeBytes = at + CHUNK_BYTES < size ? CHUNK_BYTES : CHUNK_BYTES - 1;
-    for (let done = isSparse && bytes.equals(zeros) ? holeBytes : 0; done < bytes.length; )
+    for (let done = isSparse && bytes.equals(zeros) ? holeBytes : 0; done < bytes.length;)
       done += writeSync(copy, bytes, done, bytes.length - done, at + done);
   }
 }

@@ -81,7 +81,7 @@ export async function recoverBackup(recovery: BackupRecovery): Promise<{
   rmSync(logFile, { force: true });
   let log = "";
   // Each further attempt continues from the last restartpoint.
-  for (let attempt: BackupRecovery | null = recovery; attempt !== null; ) {
+  for (let attempt: BackupRecovery | null = recovery; attempt !== null;) {
     const unusable = await runServer(attempt);
     const previousLogLength = log.length;
     log = readFileSync(logFile, "utf8");

@@ -160,7 +160,7 @@ const COLUMN_FIELDS_BYTES = 18;
 
 function columnsOf(body: Buffer): readonly string[] {
   const columns: string[] = [];
-  for (let offset = 2; offset < body.length; ) {
+  for (let offset = 2; offset < body.length;) {
     const end = body.indexOf(0, offset);
     columns.push(body.toString("utf8", offset, end));
     offset = end + 1 + COLUMN_FIELDS_BYTES;

@@ -34,7 +34,7 @@ export async function endSessionsOf(
   const signalled = await ask<{ pid: number }>(`SELECT pid, pg_terminate_backend(pid) FROM ${sessions}`);
   const pids = signalled.map(({ pid }) => pid);
   let remaining = pids.length;
-  for (const untilMs = clock.nowMs() + DISCONNECT_WAIT_MS_MAX; remaining > 0 && clock.nowMs() < untilMs; ) {
+  for (const untilMs = clock.nowMs() + DISCONNECT_WAIT_MS_MAX; remaining > 0 && clock.nowMs() < untilMs;) {
     await clock.sleep(POLL_MS);
     remaining = (await ask(`SELECT pid FROM ${sessions} AND pid IN (${pids.join(", ")})`)).length;
   }

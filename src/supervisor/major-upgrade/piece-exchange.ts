@@ -14,7 +14,7 @@ export class FilePieceReceiver {
 
   /** Yields the pieces of a file of the primary's new data. An empty path reads the bundle. */
   async *read(path: string, signal: AbortSignal): AsyncGenerator<Buffer> {
-    for (let offset = 0; ; ) {
+    for (let offset = 0; ;) {
       signal.throwIfAborted();
       const delivery = Promise.withResolvers<Buffer>();
       const onAbort = () => delivery.reject(signal.reason);

@@ -76,7 +76,7 @@ async function copyAndTruncate(path: string): Promise<void> {
 function appendNewLogOutput(path: string, copy: string): void {
   withFile(path, (file) => {
     const chunk = Buffer.alloc(CHUNK_BYTES);
-    for (let offset = statSync(copy).size; ; ) {
+    for (let offset = statSync(copy).size; ;) {
       const count = readSync(file, chunk, 0, chunk.length, offset);
       if (count === 0) return;
       appendFileSync(copy, chunk.subarray(0, count));

@@ -195,7 +195,7 @@ export class ReplayStopFinder {
     };
     const rescanUntilReached = async () => {
       scan.isWaiting = (await scan.found).stop?.kind === "waits";
-      for (let tookMs = 0; scan.isWaiting; ) {
+      for (let tookMs = 0; scan.isWaiting;) {
         await clock.sleep(
           Math.max(RESCAN_INTERVAL_MS_MIN, RESCAN_PAUSE_FACTOR * tookMs),
           cancellation.signal,

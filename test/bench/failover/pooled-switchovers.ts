@@ -201,7 +201,7 @@ class Clients {
   async #write(client: number, entrance: RivalServer): Promise<void> {
     const { clock, password } = this.#place;
     let sql = connect(entrance, password);
-    for (let beganMs = clock.nowMs(); !this.#isOver; ) {
+    for (let beganMs = clock.nowMs(); !this.#isOver;) {
       const row = ++lastRow;
       try {
         await within(sql`insert into ledger (row) values (${row})`, WAIT_MS_MAX, { clock, what: "insert" });

@@ -46,7 +46,7 @@ function secondsOf(member: LoneMember): Pick<Cost, "seconds" | "postgresSeconds"
 
 /** Waits until the host uses hardly more of a core than an idle one. */
 export async function untilQuiet(member: LoneMember, signal: AbortSignal): Promise<void> {
-  for (let share = 1; share > QUIET.share; ) {
+  for (let share = 1; share > QUIET.share;) {
     signal.throwIfAborted();
     const before = secondsOf(member).seconds;
     await Bun.sleep(QUIET.windowMs);

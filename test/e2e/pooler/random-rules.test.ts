@@ -7,7 +7,7 @@ import { connect, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect as connectTls } from "node:tls";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { matchRule } from "../../../src/cluster/hba/hba-match.ts";
 import { checkRule, HBA_TYPES, type HbaRule } from "../../../src/cluster/hba/hba-rule.ts";
 import { expandGroupsInRules, type GroupMembers } from "../../../src/cluster/pooler/group-members.ts";
@@ -205,7 +205,7 @@ client_tls_sslmode = prefer\nclient_tls_cert_file = tls.pem\nclient_tls_key_file
   test("it never admits more than PostgreSQL, and the same where it can match all", async () => {
     const seen = new Set<string>();
     const clients = fc.array(anyClient, { minLength: 25, maxLength: 25 });
-    const property = fc.asyncProperty(
+    const property = fc.property(
       anyRules,
       anyRules,
       anyWorld,

@@ -3,7 +3,7 @@
  * `ACCESS_SEEDS=300` draws that many sequences, and `SEED=42,43` repeats some.
  */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ClusterLife, makeCluster } from "../../support/cluster-life.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import type { AccessModel, Step } from "../../support/roles/access-model.ts";
@@ -57,8 +57,8 @@ const commandOf = (step: Step): fc.AsyncCommand<AccessModel, AccessTrial> => ({
 /** @returns the shortest sequence that was found to break the law, with what is wrong after it; null if the seed's sequence keeps it. */
 async function breachOf(life: ClusterLife, seed: number): Promise<string | null> {
   const member = await life.primary();
-  const commands = stepsOfSeed(seed).map((step) => step.map(commandOf));
-  const property = fc.asyncProperty(
+  const commands = (await stepsOfSeed(seed)).map((step) => step.map(commandOf));
+  const property = fc.property(
     fc.commands(commands, { maxCommands: STEPS_MAX, size: "max" }),
     async (drawn) => {
       const trial = new AccessTrial(life, member);
@@ -73,9 +73,13 @@ async function breachOf(life: ClusterLife, seed: number): Promise<string | null>
       }
     },
   );
-  const { failed, errorInstance } = await fc.check(property, { seed, numRuns: 1, unbiased: true });
-  if (!failed) return null;
-  if (!(errorInstance instanceof Error)) throw new Error(`the seed ${seed} has failed without an error`);
+  const report = await fc.assert(property, { seed, numRuns: 1, plugins: [fc.unbiased()] }).then(
+    () => null,
+    (error: Error) => error,
+  );
+  if (report === null) return null;
+  const errorInstance = report.cause;
+  if (!(errorInstance instanceof Error)) throw report;
   process.stdout.write(`\nSEED=${seed}\n${errorInstance.message}\n\n`);
   return errorInstance.cause instanceof Error ? errorInstance.cause.message : errorInstance.message;
 }

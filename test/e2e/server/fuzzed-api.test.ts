@@ -7,7 +7,7 @@
 import { expect } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { ProblemDocument } from "../../../src/api/http/problem.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { describeLife, makeCluster, socketOf } from "../../support/cluster-life.ts";
@@ -44,7 +44,7 @@ describeLife(
       const faults: string[] = [];
       const seen = new Map<number, number>();
       for (const [at, operation] of operations.entries()) {
-        const requests = fc.sample(requestsOf(document, operation, names), {
+        const requests = await fc.sample(requestsOf(document, operation, names), {
           numRuns: REQUESTS_PER_OPERATION,
           seed: SEED + at,
         });

@@ -67,7 +67,7 @@ export class Story {
   // --- Time ----------------------------------------------------------------------------------------------------------
 
   run(durationMs: number): void {
-    for (const endMs = this.world.nowMs + durationMs; this.world.nowMs < endMs; ) this.#tick();
+    for (const endMs = this.world.nowMs + durationMs; this.world.nowMs < endMs;) this.#tick();
   }
 
   /** Lets time pass until nothing new happens. */

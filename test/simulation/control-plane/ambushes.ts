@@ -38,7 +38,7 @@ export class Scene {
   /** With some seeds the moment never comes. The ambush then goes on, and provokes nothing. */
   runUntil(isThere: () => boolean, durationMsMax = FAILOVER_MS): void {
     const { world } = this.simulation;
-    for (const endMs = world.nowMs + durationMsMax; world.nowMs < endMs && !isThere(); )
+    for (const endMs = world.nowMs + durationMsMax; world.nowMs < endMs && !isThere();)
       this.simulation.step(false);
   }
 

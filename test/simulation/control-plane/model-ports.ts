@@ -441,7 +441,7 @@ export class ModelProbePort implements ProbePort {
     if (postgres.isCheckpointerBusy && this.#world.sabotage === "skip-the-first-rules-checkpoint") return;
     const isBusy = () => postgres.isCheckpointerBusy && postgres.isRunning && postgres.server === server;
     const isThrough = () => (isBusy() || supervisor.isSlowAt("checkpoint", this.#world.nowMs) ? null : true);
-    for (let leftMs = deadlineMs; isThrough() === null && !(await this.#ask(leftMs, false, isThrough)); ) {
+    for (let leftMs = deadlineMs; isThrough() === null && !(await this.#ask(leftMs, false, isThrough));) {
       leftMs = (await moreMs?.()) ?? 0;
       if (leftMs <= 0) throw new Error("no answer in time");
     }

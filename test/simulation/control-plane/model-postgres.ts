@@ -731,7 +731,7 @@ export class ModelPostgres {
     const last = this.wal.length - 1;
     if (last >= 0 && archive.wal[last] !== this.wal[last]) return false;
     this.#switchTimeline(archive);
-    for (let end = archive.endOf(this.timeline); this.wal.length < Math.min(end, upTo); ) {
+    for (let end = archive.endOf(this.timeline); this.wal.length < Math.min(end, upTo);) {
       this.wal.push(...archive.wal.slice(this.wal.length, Math.min(end, upTo)));
       this.#switchTimeline(archive);
       end = archive.endOf(this.timeline);

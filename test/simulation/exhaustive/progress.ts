@@ -120,7 +120,7 @@ export class ProgressCheck {
 
   #heal(start: World, lost: number | null): Stall | null {
     const [steps, keys]: [Step[], string[]] = [[], []];
-    for (let world = start; ; ) {
+    for (let world = start; ;) {
       const key = `${lost} ${keyOf(world)}`;
       if (this.#healing.has(key)) break;
       if (keys.includes(key) || steps.length > STEPS_MAX)

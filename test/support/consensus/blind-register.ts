@@ -10,8 +10,7 @@ export type BlindInput = { readonly key: string; readonly through: string } & (
 );
 
 export type BlindOutput =
-  | { readonly kind: "value"; readonly value: number }
-  | { readonly kind: "acknowledged" };
+  { readonly kind: "value"; readonly value: number } | { readonly kind: "acknowledged" };
 
 /** @param initial what every key holds before the history begins. */
 export function blindRegister(initial: number): Model<number, BlindInput, BlindOutput> {

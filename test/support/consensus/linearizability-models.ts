@@ -34,7 +34,7 @@ export const REGISTER: Model<string, RegisterInput, RegisterOutput> = {
     const seen = new Set(history.flatMap(({ answer }) => (answer === null ? [] : [answer.output.before])));
     // An open comparison that had an effect saw what it waited for.
     let left = history.filter(({ answer }) => answer === null).map(({ input }) => input);
-    for (let count = -1; count !== seen.size; ) {
+    for (let count = -1; count !== seen.size;) {
       count = seen.size;
       for (const input of left) {
         if (input.kind === "compare-and-set" && seen.has(input.value)) seen.add(input.expected);

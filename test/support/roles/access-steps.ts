@@ -1,5 +1,5 @@
 /** These are the steps that are drawn for the model of `access-model.ts`. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Name, Person, Source, Step, Wish } from "./access-model.ts";
 
 /** Most steps are for one person, because the faults lie between two commands for the same role. */
@@ -62,8 +62,8 @@ const KINDS: readonly fc.Arbitrary<Step>[] = [
  * Each seed draws from only a few kinds of steps. So those meet each other often, and one frequent fault does not hide all others.
  * A step is not shrunk, because each attempt takes seconds and no step is simpler than another.
  */
-export function stepsOfSeed(seed: number): readonly fc.Arbitrary<Step>[] {
+export async function stepsOfSeed(seed: number): Promise<readonly fc.Arbitrary<Step>[]> {
   const some = fc.shuffledSubarray([...KINDS], { minLength: 4, maxLength: 8 });
-  const [kinds = []] = fc.sample(fc.noBias(some), { seed, numRuns: 1 });
+  const [kinds = []] = await fc.sample(fc.noBias(some), { seed, numRuns: 1 });
   return kinds.map((kind) => fc.noBias(fc.noShrink(kind)));
 }

@@ -158,7 +158,7 @@ export class Application {
   /** @returns the answer; if the application ends, `failed:` and its last words. */
   async ask(...words: readonly (string | number)[]): Promise<string> {
     await this.tell(...words);
-    for (let line = ""; ; ) {
+    for (let line = ""; ;) {
       const { done, value } = await this.#output.next();
       if (done) return `failed: ${await this.#complaints}`;
       line += Buffer.from(value).toString();

@@ -1,6 +1,6 @@
 /** Two ways to say that values are equal say the same. */
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { hashJson, isSameJson } from "../../../src/base/json-hash.ts";
 
 const value = fc.letrec((tie) => ({
@@ -12,8 +12,8 @@ const value = fc.letrec((tie) => ({
   ),
 })).any;
 
-test("two values are equal exactly if their hashes are", () => {
-  fc.assert(
+test("two values are equal exactly if their hashes are", async () => {
+  await fc.assert(
     fc.property(value, value, (a, b) => {
       expect(isSameJson(a, b)).toBe(hashJson(a) === hashJson(b));
       expect(isSameJson(a, structuredClone(a))).toBe(true);

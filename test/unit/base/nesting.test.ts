@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { isTooDeep, NESTING_DEPTH_MAX, parseJson, TooDeepError } from "../../../src/base/nesting.ts";
 import { wording } from "../../support/wording/wording.ts";
 
@@ -29,9 +29,9 @@ describe("JSON", () => {
       expect(() => parseJson(text)).toThrow(SyntaxError);
   });
 
-  test("is refused as text exactly when its value is too deep", () => {
+  test("is refused as text exactly when its value is too deep", async () => {
     const levels = fc.integer({ min: NESTING_DEPTH_MAX - 4, max: NESTING_DEPTH_MAX + 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.json(), levels, (inner, count) => {
         const text = inLists(count, inner);
         const value: unknown = JSON.parse(text);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { isScramVerifier, preparePassword, scramVerifier } from "../../../src/base/scram.ts";
 
 const SALT = Uint8Array.from({ length: 16 }, (_, index) => index);
@@ -14,7 +14,7 @@ describe("a SCRAM verifier", () => {
 
   test("has the form that PostgreSQL recognises, whatever the password", async () => {
     await fc.assert(
-      fc.asyncProperty(fc.string({ unit: "grapheme" }), async (password) => {
+      fc.property(fc.string({ unit: "grapheme" }), async (password) => {
         expect(isScramVerifier(await scramVerifier(password, SALT, 1))).toBe(true);
       }),
     );

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { AssertionError } from "../../../src/base/assert.ts";
 import type { ClusterId } from "../../../src/base/ids.ts";
 import { apply } from "../../../src/cluster/apply.ts";
@@ -246,7 +246,7 @@ describe("an exception in the rules", () => {
   });
 });
 
-test("apply() is deterministic and does not change its argument, for any order of commands", () => {
+test("apply() is deterministic and does not change its argument, for any order of commands", async () => {
   const changes: readonly Change[] = [
     form,
     appoint(1),
@@ -260,7 +260,7 @@ test("apply() is deterministic and does not change its argument, for any order o
     { kind: "mark-data-ready", memberId: id("m2") },
     { kind: "record-lineage", epoch: epoch(2), timeline: timeline(3), ancestors: [] },
   ];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.nat(changes.length - 1), { maxLength: 30 }), (picks) => {
       const run = (): ClusterState | null =>
         picks.reduce<ClusterState | null>((state, pick) => {

@@ -51,7 +51,7 @@ test("a slow leader transfers the leadership once, waits, and tries again", () =
   at.nowMs += 500;
   look();
   expect(told).toEqual([`to ${M2}`, "raft.handing-over"]);
-  for (const endMs = at.nowMs + TRANSFER_COOLDOWN_MS - 1000; at.nowMs < endMs; ) {
+  for (const endMs = at.nowMs + TRANSFER_COOLDOWN_MS - 1000; at.nowMs < endMs;) {
     at.nowMs += 1000;
     look();
   }

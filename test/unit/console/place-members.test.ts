@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { ClusterDocument } from "../../../src/api/status/cluster-documents.ts";
 import { placeMembers } from "../../../src/console/now/place-members.ts";
 import { membersWithOtherSite, OTHER_SITE } from "../../../src/console/site/with-site.ts";
@@ -30,9 +30,9 @@ test("a cascade stands behind its source, and a member that is not heard has no 
   ]);
 });
 
-test("whoever follows whom, also in a circle, each member has one place of its own", () => {
+test("whoever follows whom, also in a circle, each member has one place of its own", async () => {
   const sources = fc.array(fc.option(fc.integer({ min: 1, max: 9 })), { maxLength: 8 });
-  fc.assert(
+  await fc.assert(
     fc.property(sources, fc.boolean(), (numbers, hasPrimary) => {
       const standbys = numbers.map((number, at) =>
         memberWith(`m${at + 2}`, { follows: number === null ? null : `m${number}` }),

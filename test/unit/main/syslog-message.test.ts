@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   formatLocalSyslog,
   formatSyslog,
@@ -37,7 +37,7 @@ describe("a syslog message", () => {
     );
   });
 
-  test("can be decoded to the original entry, whatever that was", () => {
+  test("can be decoded to the original entry, whatever that was", async () => {
     const message = fc.record({
       facility: fc.nat(23),
       severity: fc.constantFrom("error" as const, "warning" as const, "notice" as const),
@@ -50,7 +50,7 @@ describe("a syslog message", () => {
       sequence: fc.integer({ min: 1, max: 2 ** 40 }),
       content: fc.record({ text: fc.string({ unit: "binary" }), list: fc.array(fc.string()) }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(message, (wished) => {
         const text = formatSyslog(wished);
         expect(text).toMatch(/^[\x20-\x7e]*$/);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { LogIndex, MemberId } from "../../../src/base/ids.ts";
 import { type ConfigTarget, planConfig } from "../../../src/raft/engine/config-change.ts";
 import type { ClusterConfig } from "../../../src/raft/engine/message.ts";
@@ -370,8 +370,8 @@ describe("any change between two configurations", () => {
   const members = fc.uniqueArray(fc.constantFrom(...SEVEN), { minLength: 1 });
   const targets = fc.record({ voters: members, learners: fc.uniqueArray(fc.constantFrom(...SEVEN)) });
 
-  test("reaches its target, and the quorums of successive configurations overlap", () => {
-    fc.assert(
+  test("reaches its target, and the quorums of successive configurations overlap", async () => {
+    await fc.assert(
       fc.property(
         targets,
         targets,
@@ -400,8 +400,8 @@ describe("any change between two configurations", () => {
     );
   });
 
-  test("makes no member a voter and a learner at the same time", () => {
-    fc.assert(
+  test("makes no member a voter and a learner at the same time", async () => {
+    await fc.assert(
       fc.property(targets, targets, (start, target) => {
         const first = config(
           start.voters,
@@ -417,8 +417,8 @@ describe("any change between two configurations", () => {
     );
   });
 
-  test("ends in the same configuration in one change or in many", () => {
-    fc.assert(
+  test("ends in the same configuration in one change or in many", async () => {
+    await fc.assert(
       fc.property(members, members, (from, to) => {
         const [least = M1] = to;
         let current = config([...new Set([least, ...from])]);
@@ -434,8 +434,8 @@ describe("any change between two configurations", () => {
     );
   });
 
-  test("is carried out by a group, change after change", () => {
-    fc.assert(
+  test("is carried out by a group, change after change", async () => {
+    await fc.assert(
       fc.property(fc.array(targets, { minLength: 1, maxLength: 4 }), (wishes) => {
         const options = {
           voters: [M1],

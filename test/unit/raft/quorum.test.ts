@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { LogIndex, MemberId } from "../../../src/base/ids.ts";
 import type { ClusterConfig } from "../../../src/raft/engine/message.ts";
 import { hasQuorum, quorumIndex, voteOutcome } from "../../../src/raft/engine/quorum.ts";
@@ -26,8 +26,8 @@ function slowQuorumIndex(config: ClusterConfig, matchOf: (id: MemberId) => numbe
 }
 
 describe("quorums", () => {
-  test("the committed index equals that of the simplest count", () => {
-    fc.assert(
+  test("the committed index equals that of the simplest count", async () => {
+    await fc.assert(
       fc.property(configs, matches, (config, values) => {
         const matchOf = (id: MemberId): LogIndex => (values[IDS.indexOf(id)] ?? 0) as LogIndex;
         expect(quorumIndex(config, matchOf)).toBe(slowQuorumIndex(config, matchOf) as LogIndex);
@@ -36,8 +36,8 @@ describe("quorums", () => {
     );
   });
 
-  test("any two quorums of one configuration overlap", () => {
-    fc.assert(
+  test("any two quorums of one configuration overlap", async () => {
+    await fc.assert(
       fc.property(configs, someIds, someIds, (config, left, right) => {
         const isBoth =
           hasQuorum(config, (id) => left.includes(id)) && hasQuorum(config, (id) => right.includes(id));
@@ -47,8 +47,8 @@ describe("quorums", () => {
     );
   });
 
-  test("a quorum of one configuration overlaps with each quorum of the next, if one voter was added", () => {
-    fc.assert(
+  test("a quorum of one configuration overlaps with each quorum of the next, if one voter was added", async () => {
+    await fc.assert(
       fc.property(fc.subarray(IDS.slice(1), { minLength: 1 }), someIds, someIds, (voters, left, right) => {
         const before = configOf(voters);
         const after = configOf([...voters, IDS[0] as MemberId]);
@@ -60,12 +60,12 @@ describe("quorums", () => {
     );
   });
 
-  test("a vote is pending exactly while the missing answers could decide it either way", () => {
+  test("a vote is pending exactly while the missing answers could decide it either way", async () => {
     const votes = fc.array(fc.constantFrom(true, false, null), {
       minLength: IDS.length,
       maxLength: IDS.length,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(configs, votes, (config, values) => {
         const cast = new Map<MemberId, boolean>();
         const ifAll = (silent: boolean): boolean =>

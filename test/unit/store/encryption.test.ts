@@ -14,7 +14,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { createStoreForNewCluster } from "../../../src/store/identity.ts";
 import { storePaths } from "../../../src/store/marker.ts";
@@ -55,8 +55,8 @@ const keyOf = (state: ClusterState | null) => state?.authority.privateKeyPem;
 describe("an encrypted value", () => {
   const cipher = new RowCipher(KEY);
 
-  test("is read back only in its own place and with its own key", () => {
-    fc.assert(
+  test("is read back only in its own place and with its own key", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), (value) => {
         const sealed = cipher.encrypt(PLACE, value);
         expect(Buffer.from(cipher.decrypt(PLACE, sealed) ?? []).equals(value)).toBe(true);

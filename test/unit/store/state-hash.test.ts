@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { LogIndex } from "../../../src/base/ids.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import { encodeCommand } from "../../../src/cluster/command-codec.ts";
@@ -106,7 +106,7 @@ describe("the hash of the applied entries", () => {
 
   test("does not depend on batches, restarts, compaction or snapshots", () =>
     fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.nat(),
         fc.array(fc.record({ size: fc.integer({ min: 1, max: 40 }), deed: fc.nat(3) }), {
           minLength: 1,

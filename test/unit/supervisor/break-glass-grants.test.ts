@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { SupervisedGrant } from "../../../src/cluster/roles/break-glass.ts";
 import {
   breakGlassRules,
@@ -92,13 +92,13 @@ describe("the time of a grant", () => {
     expect(mergeGrants(unknown, [], at(6))).toEqual([]);
   });
 
-  test("is never more than was granted in all, whatever happens to clocks, supervisors and messages", () => {
+  test("is never more than was granted in all, whatever happens to clocks, supervisors and messages", async () => {
     const step = fc.record({
       passedMs: fc.integer({ min: 0, max: HOUR / 2 }),
       wallJumpMs: fc.integer({ min: -48 * HOUR, max: 48 * HOUR }),
       what: fc.constantFrom("look", "tell", "restart"),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
         let hostMs = 0;
         let kept = mergeGrants([], [wanted()], at(0));

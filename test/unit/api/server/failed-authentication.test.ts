@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   AuthFailureLimiter,
   countFailure,
@@ -26,8 +26,8 @@ describe("failed attempts from one address", () => {
     });
   });
 
-  test("are answered again after the given time, whatever their times", () => {
-    fc.assert(
+  test("are answered again after the given time, whatever their times", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(20_000), { maxLength: 60 }), (gaps) => {
         let failures: Failures | undefined;
         let nowMs = 0;

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseRequestUrl } from "../../../../src/base/request-url.ts";
 
 const target = (url: string) => {
@@ -19,8 +19,8 @@ test.each([
   ["//evil.example/primary", "//evil.example/primary"],
 ])("%s requests %s", (url, path) => expect(target(url)).toBe(path));
 
-test("no request line makes it throw", () => {
-  fc.assert(
+test("no request line makes it throw", async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: "binary" }), (text) => {
       for (const url of [text, `/${text}`, `https://${text}`]) expect(target(url)).toStartWith("/");
     }),

@@ -1,7 +1,7 @@
 /** All that is wanted as one document: what is shown may be sent back, and what differs is one change or none. */
 
 import { beforeEach, describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { SpecBody } from "../../../../src/api/spec/spec-body.ts";
 import type { SpecAppliedDocument, SpecDocument } from "../../../../src/api/spec/spec-documents.ts";
@@ -319,7 +319,7 @@ describe("the whole spec", () => {
     }));
     const names = fc.constantFrom("constructor", "secret_x", "x", "hash");
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.dictionary(names, role, { noNullPrototype: true }),
         fc
           .array(rule, { maxLength: 3 })

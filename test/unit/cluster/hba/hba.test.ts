@@ -1,6 +1,6 @@
 /** `pg_hba.conf` as values: what is read, what is refused, what is written, which rule is met, which never is. */
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { formatIpNetwork, parseIpNetwork, prefixOfMask } from "../../../../src/base/ip-network.ts";
 import { covers, defaultPosition, lintRules } from "../../../../src/cluster/hba/hba-lint.ts";
 import { type ConnectionAttempt, matchRule } from "../../../../src/cluster/hba/hba-match.ts";
@@ -218,8 +218,8 @@ const anyRule: fc.Arbitrary<HbaRule> = fc
     ...(roles === undefined ? {} : { roles }),
   }));
 
-test("any accepted rules are read as they were written", () => {
-  fc.assert(
+test("any accepted rules are read as they were written", async () => {
+  await fc.assert(
     fc.property(fc.array(anyRule, { maxLength: 6 }), (wished) => {
       const rules = wished.flatMap((rule) => {
         const checked = checkRule(rule);
@@ -230,8 +230,8 @@ test("any accepted rules are read as they were written", () => {
   );
 });
 
-test("a rule that never matches is found exactly if an earlier rule matches all its connections", () => {
-  fc.assert(
+test("a rule that never matches is found exactly if an earlier rule matches all its connections", async () => {
+  await fc.assert(
     fc.property(fc.array(anyRule, { maxLength: 12 }), (wished) => {
       const rules = wished.flatMap((rule) => {
         const checked = checkRule(rule);

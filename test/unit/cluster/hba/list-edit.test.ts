@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { HbaRule } from "../../../../src/cluster/hba/hba-rule.ts";
 import {
   findDuplicateName,
@@ -66,14 +66,14 @@ describe("an item of an ordered list", () => {
     expect(new ItemFinder("rule").find(RULES, "nobody")).toMatchObject({ error: { kind: "unknown" } });
   });
 
-  test("can be moved anywhere while the others keep their order", () => {
+  test("can be moved anywhere while the others keep their order", async () => {
     const place = fc.oneof(
       fc.nat(8).map((number): ItemPosition => ({ kind: "at", number: number + 1 })),
       fc
         .tuple(fc.constantFrom("before" as const, "after" as const), fc.nat(8))
         .map(([kind, number]): ItemPosition => ({ kind, item: number + 1 })),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 8 }), fc.nat(7), place, (count, at, where) => {
         const rules = Array.from({ length: count }, (_, index) => rule(`u${index}`));
         const index = at % count;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   checkAgainstServers,
   checkNames,
@@ -141,8 +141,8 @@ describe("a parameter's value", () => {
     },
   );
 
-  test("is equal in every unit in which it can be written", () => {
-    fc.assert(
+  test("is equal in every unit in which it can be written", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 2047 }), (count) => {
         expect(value(`${count}GB`, WORK_MEM)).toBe(value(`${count * 1024}MB`, WORK_MEM));
         expect(value(`${count}MB`, WORK_MEM)).toBe(value(`${count * 1024}`, WORK_MEM));
@@ -151,17 +151,17 @@ describe("a parameter's value", () => {
     );
   });
 
-  test("is read from the server's output unchanged", () => {
-    fc.assert(
+  test("is read from the server's output unchanged", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 64, max: 2_147_483_647 }), (count) => {
         expect(value(String(count), WORK_MEM)).toBe(String(count));
       }),
     );
   });
 
-  test("of any kind is read or refused, and never becomes something else", () => {
+  test("of any kind is read or refused, and never becomes something else", async () => {
     const kinds = [WORK_MEM, TIMEOUT, COST, JIT, WAL_LEVEL, STYLE];
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string(), fc.constantFrom(...kinds), (text, of) => {
         const normalized = normalizeValue(text, of);
         if (normalized.ok) expect(normalizeValue(normalized.value, of)).toEqual(normalized);
@@ -219,10 +219,10 @@ describe("the layers of parameters", () => {
     expect(changedLayers(LAYERS, {}, [M1])).toEqual(others);
   });
 
-  test("repeating a change has no effect", () => {
+  test("repeating a change has no effect", async () => {
     const name = fc.constantFrom("work_mem", "jit", "a.b");
     const changes = fc.dictionary(name, fc.option(fc.constantFrom("1", "2")), { noNullPrototype: true });
-    fc.assert(
+    await fc.assert(
       fc.property(changes, changes, changes, (cluster, standby, own) => {
         const change = { cluster, standby, members: { [M1]: own } };
         const once = changedLayers(LAYERS, change, [M1, M2]);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { MachineResources } from "../../../../src/cluster/parameters/machine-facts.ts";
 import {
   hostShareOf,
@@ -103,13 +103,13 @@ describe("suggestParameters()", () => {
     expect(values({ memoryBytes: 64 * GB })["huge_pages"]).toBe("try");
   });
 
-  test("never uses more than the machine has", () => {
+  test("never uses more than the machine has", async () => {
     const machine = fc.record({
       memoryBytes: fc.integer({ min: 256, max: 4 * 1024 * 1024 }).map((mb) => mb * 1024 ** 2),
       cores: fc.integer({ min: 1, max: 256 }),
       diskBytes: fc.integer({ min: 1, max: 100_000 }).map((gb) => gb * GB),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(
         machine,
         fc.constantFrom(...WORKLOADS),

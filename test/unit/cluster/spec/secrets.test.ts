@@ -1,7 +1,7 @@
 /** Secrets are found by where they stand, names are shown whatever they are: in the trail, in versions, and in the whole. */
 
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { hidingRuleForCaller } from "../../../../src/api/parameters/hiding-rules.ts";
 import { describeBlame, describeChanges } from "../../../../src/api/spec/describe-versions.ts";
 import { describeSpec } from "../../../../src/api/spec/spec-body.ts";
@@ -119,8 +119,8 @@ const command = (wished: ClusterSpec, state: ClusterState) => ({
 });
 
 describe("secrets are masked and names are shown", () => {
-  test("in all settings, for every caller", () => {
-    fc.assert(
+  test("in all settings, for every caller", async () => {
+    await fc.assert(
       fc.property(
         spec,
         fc.constantFrom<Scope[]>("viewer", "operator", "access", "admin"),
@@ -151,8 +151,8 @@ describe("secrets are masked and names are shown", () => {
     );
   });
 
-  test("in the audit trail of a role or a database that is added or removed", () => {
-    fc.assert(
+  test("in the audit trail of a role or a database that is added or removed", async () => {
+    await fc.assert(
       fc.property(name, role, database, (each, role, other) => {
         const declared = { revision: 1, roles: { [each]: role }, databases: { [each]: other } };
         const wished = { ...DEFAULT_SPEC, declared };

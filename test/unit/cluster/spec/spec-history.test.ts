@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { hashJson } from "../../../../src/base/json-hash.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
@@ -188,8 +188,8 @@ test("versions that also contain the new values can still be read", () => {
 const json = fc.jsonValue({ maxDepth: 4 }) as fc.Arbitrary<unknown>;
 
 describe("the changes between two values", () => {
-  test("restore the first value when they are undone, whatever the two are", () => {
-    fc.assert(
+  test("restore the first value when they are undone, whatever the two are", async () => {
+    await fc.assert(
       fc.property(fc.dictionary(fc.string(), json), fc.dictionary(fc.string(), json), (before, after) => {
         const back = withChangesUndone(after, changesBetween(before, after));
         expect(hashJson(back)).toBe(hashJson(before));

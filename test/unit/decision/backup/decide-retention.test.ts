@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { err, ok } from "../../../../src/base/result.ts";
 import { nextDue } from "../../../../src/base/schedule.ts";
 import { segmentPositionDigitsOf } from "../../../../src/base/wal-names.ts";
@@ -287,7 +287,7 @@ describe("by a real schedule", () => {
     const next = (text: string, atMs: number) =>
       nextDue({ text, timeZone: "Europe/Berlin" }, START + atMs) - START;
     let [backups, most] = [[] as readonly Backup[], 0];
-    for (let atMs = next(full, 0), isFull = true; atMs < days * DAY; ) {
+    for (let atMs = next(full, 0), isFull = true; atMs < days * DAY;) {
       const more = isFull ? {} : ({ type: "incremental", prior: backups.at(-1)?.name ?? "" } as const);
       const all: readonly Backup[] = [...backups, backupAt(atMs, more)];
       backups = survivors(viewOf(stateWith(retention), all, atMs + MINUTE), all);
@@ -320,7 +320,7 @@ describe("by a real schedule", () => {
   });
 });
 
-test("after any removal, every moment of the window is restored from the same backup, with all its WAL", () => {
+test("after any removal, every moment of the window is restored from the same backup, with all its WAL", async () => {
   const step = fc.record({
     hours: fc.integer({ min: 1, max: 40 }),
     what: fc.constantFrom("full", "full", "full", "incremental", "unverified", "restore", "failover", "wait"),
@@ -392,6 +392,6 @@ test("after any removal, every moment of the window is restored from the same ba
       }
     },
   );
-  fc.assert(holds, { numRuns: 150 });
+  await fc.assert(holds, { numRuns: 150 });
   expect(removals).toBeGreaterThan(100);
 });

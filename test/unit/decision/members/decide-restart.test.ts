@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { err, ok } from "../../../../src/base/result.ts";
 import type { UnloggedTables } from "../../../../src/cluster/failover/impact-facts.ts";
 import type { PlannedRestart, RestartStep } from "../../../../src/cluster/members/restart.ts";
@@ -562,7 +562,7 @@ describe("the restart of one member", () => {
   });
 });
 
-test("in no situation is a member stopped while another standby is away, or while the primary does not accept writes", () => {
+test("in no situation is a member stopped while another standby is away, or while the primary does not accept writes", async () => {
   const server = fc.record({
     instance: fc.constantFrom("old", "new", null),
     running: fc.constantFrom(100, 200),
@@ -571,7 +571,7 @@ test("in no situation is a member stopped while another standby is away, or whil
     isHeard: fc.boolean(),
   });
   const strategy = fc.constantFrom("auto", "in-place", "switchover");
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.record({ m1: server, m2: server, m3: server }),
       strategy,

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { ObservedCatalog, ObservedDatabase } from "../../../../src/cluster/roles/catalog.ts";
 import {
   changedDeclaration,
@@ -209,8 +209,8 @@ const wish = fc.oneof(
   },
 );
 
-test("repeated plans come to an end, and only impossible declarations are left", () => {
-  fc.assert(
+test("repeated plans come to an end, and only impossible declarations are left", async () => {
+  await fc.assert(
     fc.property(
       fc.dictionary(fc.constantFrom("a", "b", "postgres"), wish, { minKeys: 1 }),
       fc.uniqueArray(fc.constantFrom("a", "b")),

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type {
   ObservedCatalog,
   ObservedDatabaseContents,
@@ -210,12 +210,12 @@ describe("only admin can grant a superuser's power", () => {
   });
 });
 
-test("column privileges that PostgreSQL revokes with the table's are granted again by the same plan", () => {
+test("column privileges that PostgreSQL revokes with the table's are granted again by the same plan", async () => {
   const names = fc.constantFrom("a", "b");
   const shared = fc.uniqueArray(fc.constantFrom("select", "insert"));
   const granted = fc.dictionary(fc.constantFrom("app", "boss"), shared);
   const ofColumns = fc.dictionary(fc.constantFrom("a(x)", "a(y)", "b(x)", "a", "*"), granted);
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.dictionary(names, granted),
       ofColumns,
@@ -240,14 +240,14 @@ test("column privileges that PostgreSQL revokes with the table's are granted aga
 });
 
 const some = fc.uniqueArray(fc.constantFrom("select", "insert", "trigger"));
-const who = fc.constantFrom("app", "boss", "owner", "public");
+const who = fc.constantFrom<string>("app", "boss", "owner", "public");
 const granted = fc.dictionary(who, some);
-const names = fc.constantFrom("a", "b", "c");
+const names = fc.constantFrom<string>("a", "b", "c");
 const grants = granted as fc.Arbitrary<Grants>;
 const tablesSpec = fc.dictionary(fc.oneof(names, fc.constant("*")), grants);
 
-test("each role has exactly the declared privileges on each object, and nothing else was changed", () => {
-  fc.assert(
+test("each role has exactly the declared privileges on each object, and nothing else was changed", async () => {
+  await fc.assert(
     fc.property(tablesSpec, fc.dictionary(names, granted), fc.boolean(), (desired, present, isTrusted) => {
       const tables = Object.entries(present).map(([name, each]) =>
         object(name, { owner: "postgres", privileges: privileges(each) }),

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { ObservedCatalog, ObservedRole } from "../../../../src/cluster/roles/catalog.ts";
 import { changedDeclaration, type RoleSpec } from "../../../../src/cluster/roles/declared.ts";
 import {
@@ -207,8 +207,8 @@ const op = fc.oneof(
   fc.record({ kind: fc.constant("wait" as const), days: fc.nat(2) }),
 );
 
-test("the newest password works, the old one works until its end, and no other does", () => {
-  fc.assert(
+test("the newest password works, the old one works until its end, and no other does", async () => {
+  await fc.assert(
     fc.property(fc.array(op, { maxLength: 12 }), (ops) => {
       let fields: Fields = {};
       let world = catalog(day(0));

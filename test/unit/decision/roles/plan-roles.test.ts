@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { ObservedCatalog, ObservedRole } from "../../../../src/cluster/roles/catalog.ts";
 import {
   changedDeclaration,
@@ -222,8 +222,8 @@ const observedRole = fc.record({
 });
 const world = fc.dictionary(name, observedRole);
 
-test("after any plan only impossible declarations are left", () => {
-  fc.assert(
+test("after any plan only impossible declarations are left", async () => {
+  await fc.assert(
     fc.property(fc.dictionary(name, wish), world, (wishes, present) => {
       if (Object.keys(wishes).length === 0) return;
       const spec = declared(wishes as unknown as Wishes);
