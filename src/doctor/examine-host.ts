@@ -20,6 +20,7 @@ import { findServer } from "../supervisor/postmaster.ts";
 import { systemClock } from "../system/system-clock.ts";
 import { examineArchive } from "./archive.ts";
 import { examineBackups } from "./backups.ts";
+import { examineCancelHold } from "./cancel-hold.ts";
 import { examineClock } from "./clock.ts";
 import { examineDebianClusters } from "./debian-clusters.ts";
 import { examineDisk } from "./disk.ts";
@@ -64,6 +65,7 @@ export async function examineHost(
     ...(postgres === null
       ? []
       : [examineData(postgres, installation), await examineDisk("PostgreSQL's disk", postgres.dataDir)]),
+    ...(postgres === null || !installation.ok ? [] : [await examineCancelHold(postgres, installation.value)]),
     ...(postgres === null ? [] : await examineFormerStartMethods(postgres)),
     ...(postgres === null ? [] : examineWalDisk(postgres)),
     await examineDisk("member's disk", dataDir),

@@ -13,6 +13,7 @@ import {
   type ClusterSnapshot,
   leaderActivityOf,
   reachablePrimaryOf,
+  statusOf,
   writability,
 } from "../../decision/cluster-snapshot.ts";
 import { describeAsyncCommitLoss } from "../../decision/failover/choose-successor.ts";
@@ -28,6 +29,7 @@ import { remedyForObstacles } from "../status/describe-obstacles.ts";
 import { describeRecentFailover } from "../status/describe-recent-failover.ts";
 import { DEGRADE_HINT } from "../status/describe-service.ts";
 import { describeWarnings } from "../status/warnings.ts";
+import { CANCELLED_LOSS_CLAUSE } from "./cancel-hold-texts.ts";
 import { describeLossOffer } from "./describe-loss-offer.ts";
 import type { ExplanationDocument } from "./failover-documents.ts";
 
@@ -127,6 +129,12 @@ function withAsyncCommitLoss(snapshot: ClusterSnapshot, explained: ExplainedLoss
   return { ...explained, loss: describeAsyncCommitLoss(reachablePrimaryOf(snapshot)) };
 }
 
+/** Checks whether the primary was last seen without the module that holds cancel requests. */
+function isCancelUnheld(snapshot: ClusterSnapshot): boolean {
+  const { reign } = snapshot.state;
+  return reign !== null && statusOf(snapshot, reign.primaryId)?.cancelHold?.isLoaded === false;
+}
+
 /** The reasons for which a primary that is down is not replaced, whatever WAL the standbys have. */
 const LASTING_HOLD_REASONS: ReadonlySet<string | null> = new Set(["paused", "crash-loop", "majority-lost"]);
 
@@ -165,7 +173,8 @@ function explanationSentenceOf(
       return `No automatic failover: ${why}`;
     case "failover": {
       const name = successorId === null ? "nobody" : memberName(snapshot.state, successorId);
-      const lossText = loss === null ? "no acknowledged commit is lost" : loss;
+      const lossText =
+        loss ?? (isCancelUnheld(snapshot) ? CANCELLED_LOSS_CLAUSE : "no acknowledged commit is lost");
       if (writableAfterMs === null)
         return `${name} takes over, but its commits are blocked until another standby is streaming; ${lossText}.`;
       const isFenced = snapshot.state.reign?.fence != null;

@@ -56,7 +56,13 @@ export const FailoverSchema = t.Object(
     loss: orNull(
       t.String({
         description:
-          "The possible data loss: which acknowledged commits may be lost. Null: none, or no successor is chosen yet",
+          "The possible data loss: which acknowledged commits may be lost, apart from those of `cancelledLoss`. Null: none, or no successor is chosen yet",
+      }),
+    ),
+    cancelledLoss: t.Optional(
+      t.String({
+        description:
+          "Present if commits whose wait for a standby was cancelled may be lost, because the old primary is not known to have held cancel requests. Whole sentences",
       }),
     ),
     lost: t.Optional(

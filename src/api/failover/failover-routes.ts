@@ -20,6 +20,7 @@ import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, conflict, invalidInput, notFound } from "../http/problem.ts";
 import { readSnapshot, requireEpochState, requireMemberNamed } from "../http/read-snapshot.ts";
+import { describeCancelledLoss } from "./describe-cancel-hold.ts";
 import { describeExplanation } from "./describe-explanation.ts";
 import {
   type ExplanationDocument,
@@ -191,9 +192,21 @@ function withLossOffer(problem: ApiProblem, ports: ApiPorts): ApiProblem {
 }
 
 export function describeFailover(state: ClusterState, record: FailoverRecord): FailoverDocument {
-  const { atMs, positions, phases, passedOver, evidence, lost, guaranteed: _guaranteed, ...rest } = record;
+  const {
+    atMs,
+    positions,
+    phases,
+    passedOver,
+    evidence,
+    lost,
+    guaranteed: _guaranteed,
+    hadCancelHold: _hadCancelHold,
+    ...rest
+  } = record;
+  const cancelledLoss = describeCancelledLoss(record);
   return {
     ...rest,
+    ...(cancelledLoss === null ? {} : { cancelledLoss }),
     ...describeAuthor(state, record.by),
     at: toInstant(atMs),
     pauseMs: writeDowntimeMsOf(state.failovers ?? [], record),

@@ -37,9 +37,10 @@ export function renderOtherLosses({ lost, to }: FailoverDocument): readonly stri
  * Returns a short label for each kind of loss that the failover is known to have caused, or may have caused
  * in the case of commits.
  */
-export function kindsOfLoss({ loss, lost }: FailoverDocument): readonly string[] {
+export function kindsOfLoss({ loss, cancelledLoss, lost }: FailoverDocument): readonly string[] {
   return [
     ...(loss === null ? [] : ["maybe commits"]),
+    ...(loss === null && cancelledLoss !== undefined ? ["maybe cancelled commits"] : []),
     ...(lost?.emptied.count ? ["unlogged rows"] : []),
     ...(lost?.slots?.length ? ["slots"] : []),
   ];

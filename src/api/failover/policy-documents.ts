@@ -200,6 +200,11 @@ export const memberSlots = t.Boolean({
     "Absent: members retain the WAL that another member needs while it is running or was stopped on purpose, as far as disk space allows. True: replication slots also retain it for a lost member, up to `max_slot_wal_keep_size`. False: only `wal_keep_size` applies",
 });
 
+export const holdCancels = t.Boolean({
+  description:
+    "A cancel request, such as a driver's query timeout, does not end a commit's wait for a standby. False: such a commit reports success, and a failover can lose it. A change needs a restart. Absent: true, from feature level 11 on",
+});
+
 export const warmStandbys = t.Boolean({
   description:
     "Standbys that may become primary keep the primary's hot blocks in the kernel's cache. It needs PostgreSQL's module `pg_buffercache`. Absent: false",
@@ -240,6 +245,7 @@ export const TopologySchema = t.Object(
     memberSlots: t.Boolean({
       description: "Replication slots keep WAL for members, also for one that is lost",
     }),
+    holdCancels: t.Optional(holdCancels),
     warmStandbys: t.Optional(warmStandbys),
     keepsWal: t.Boolean({
       description: "Members raise `wal_keep_size` while another one needs more",
@@ -287,6 +293,7 @@ export const TopologyChangeSchema = t.Object(
     delays: t.Optional(delaysSchemaOf(orNull(DelaySchema))),
     cloneRateMax: t.Optional(orNull(cloneRateMax)),
     memberSlots: t.Optional(orNull(memberSlots)),
+    holdCancels: t.Optional(holdCancels),
     warmStandbys: t.Optional(warmStandbys),
     preferredZone: t.Optional(orNull(placementFields.preferredZone)),
     returnAfterMs: t.Optional(orNull(placementFields.returnAfterMs)),

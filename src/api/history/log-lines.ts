@@ -2,6 +2,7 @@
 
 import type { LogLine } from "../../base/log.ts";
 import type { StoredEvent } from "../../cluster/consensus.ts";
+import { isFailover } from "../../cluster/failover/failover-history.ts";
 import type { ClusterState, FailoverRecord } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { leaderlessWarning } from "../../decision/monitoring/watched-warnings.ts";
@@ -9,7 +10,6 @@ import { describeFailover } from "../failover/failover-routes.ts";
 import { renderDowntime, renderOtherLosses } from "../failover/failover-steps.ts";
 import { describeAuthor } from "../http/describe-operation.ts";
 import { notificationOf } from "../monitoring/notification.ts";
-import { isFailover } from "../status/describe-recent-failover.ts";
 import { describeAvailabilityProblems } from "../status/describe-service.ts";
 import { describeLostMajority } from "../status/warnings.ts";
 
@@ -48,15 +48,18 @@ export function lineOfLostMajority(snapshot: ClusterSnapshot): LogLine {
  */
 export function linesOfChange(state: ClusterState, record: FailoverRecord) {
   const change = describeFailover(state, record);
-  const { number, kind, from, to, loss, reasonText } = change;
+  const { number, kind, from, to, loss, cancelledLoss, reasonText } = change;
   const isPlanned = kind === "switchover";
   const changeName = isPlanned ? "Switchover" : isFailover(record) ? "Failover" : "Change of the primary";
   const title = from === to ? `Restart of the primary ${to}` : `${changeName} from ${from} to ${to}`;
-  const commitsText = loss === null ? "No synchronous commit was lost." : `Possible data loss: ${loss}.`;
+  const commitsText =
+    loss === null
+      ? (cancelledLoss ?? "No synchronous commit was lost.")
+      : `Possible data loss: ${loss}.${cancelledLoss === undefined ? "" : ` ${cancelledLoss}`}`;
   const cause = isPlanned ? "" : ` Cause: ${reasonText}`;
   const text = `${title}: ${to} is primary and accepts writes.${cause} Downtime: ${renderDowntime(change)}. ${commitsText}`;
   const fields = { from, to, hint: `'guacamole history show ${number}' has the details.` };
-  const level = isPlanned && loss === null ? "info" : "warn";
+  const level = isPlanned && loss === null && cancelledLoss === undefined ? "info" : "warn";
   const downtime: LogLine = { level, event: "cluster.primary-changed", text, ...fields };
   const lossText = renderOtherLosses(change).join(" ");
   const losses: LogLine = {

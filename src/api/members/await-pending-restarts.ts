@@ -3,11 +3,14 @@
  * pending. The request and its operation both go by these statuses, which follow a change of parameters only
  * after a second or two.
  */
+
 import type { MemberId } from "../../base/ids.ts";
 import type { Member } from "../../cluster/member.ts";
 import { acceptsSessions, type MemberStatus } from "../../cluster/observation.ts";
 import { READ_SETTINGS } from "../../cluster/parameters/calls.ts";
+import { SHARED_PRELOAD_LIBRARIES } from "../../cluster/parameters/check-parameters.ts";
 import { isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
+import { pendingCancelHoldOf } from "../failover/describe-cancel-hold.ts";
 import { OBSTACLE_POLL_MS } from "../failover/switchover-target.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
@@ -41,7 +44,11 @@ export async function awaitPendingRestartReports(
     const answer = await ports.ask(id, READ_SETTINGS, { names: [] });
     if (!answer.ok) return false;
     const pending = answer.value.settings.filter((each) => each.pendingRestart).map(({ name }) => name);
-    return awaitStatus(id, ({ pendingRestart = [] }) => isSameSet(pendingRestart, pending));
+    return awaitStatus(id, (status) => {
+      // The server does not know of a restart that guacamole's own module waits for.
+      const own = pendingCancelHoldOf(snapshot.state, status) === undefined ? [] : [SHARED_PRELOAD_LIBRARIES];
+      return isSameSet(status.pendingRestart ?? [], [...new Set([...pending, ...own])]);
+    });
   };
   const areCurrent = await Promise.all(members.map(awaitReport));
   return members.filter((_, at) => !areCurrent[at]).map(({ name }) => name);

@@ -17,6 +17,7 @@ import {
   lagOf,
   statusOf,
 } from "../../decision/cluster-snapshot.ts";
+import { pendingCancelHoldOf } from "../failover/describe-cancel-hold.ts";
 import { toInstant } from "../http/instant.ts";
 import { describeMemberPooler, poolerStatusOf } from "../pooler/describe-pooler.ts";
 import type { HooksDocument, MemberDocument } from "./member-documents.ts";
@@ -40,6 +41,7 @@ export function describeMember(snapshot: ClusterSnapshot, member: Member): Membe
   const isReachable = !isStatusOutdated(snapshot, member.id);
   const lag = isReachable ? lagOf(snapshot, status) : null;
   const pooler = poolerStatusOf(snapshot, member.id);
+  const pendingCancelHold = pendingCancelHoldOf(state, status);
   return {
     id: member.id,
     name: member.name,
@@ -75,6 +77,8 @@ export function describeMember(snapshot: ClusterSnapshot, member: Member): Membe
     hooks: describeHooks(status),
     work: status?.work ?? null,
     pendingRestart: [...(status?.pendingRestart ?? [])],
+    ...(status?.cancelHold && { holdsCancels: status.cancelHold.isLoaded }),
+    ...(pendingCancelHold && { pendingCancelHold }),
     certificates: describeCertificates(status),
     syslog: status?.syslog === undefined ? null : { ...status.syslog },
     ...(isReachable && status?.cache !== undefined ? { cache: status.cache } : {}),

@@ -7,6 +7,11 @@ import { WorkSchema } from "../http/operation-document.ts";
 import { instant, NO_EXTRA_PROPERTIES, ONE_LINE, orNull } from "../http/schema.ts";
 import { MemberPoolerSchema } from "../pooler/pooler-documents.ts";
 
+export const pendingCancelHold = t.Union([t.Literal("load"), t.Literal("remove")], {
+  description:
+    "What a restart does with guacamole's module that holds cancel requests. `shared_preload_libraries` is pending for that reason",
+});
+
 export const HookResultSchema = t.Object(
   {
     hook: t.String(),
@@ -163,6 +168,13 @@ export const MemberSchema = t.Object(
     pendingRestart: t.Array(t.String(), {
       description: "Parameters with a pending restart",
     }),
+    holdsCancels: t.Optional(
+      t.Boolean({
+        description:
+          "Whether its server has the module that holds cancel requests, or had it when it last ran. Absent: not known",
+      }),
+    ),
+    pendingCancelHold: t.Optional(pendingCancelHold),
     certificates: orNull(
       t.Object(
         {

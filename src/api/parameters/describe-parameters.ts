@@ -1,4 +1,5 @@
 /** Builds the API document with the configured and the active values of PostgreSQL's parameters. */
+
 import type { MemberId } from "../../base/ids.ts";
 import { mapValues, ownProperty } from "../../base/records.ts";
 import type { Result } from "../../base/result.ts";
@@ -32,6 +33,7 @@ import { type HidingRule, maskedSetting } from "../../cluster/spec/secrets.ts";
 import { type ClusterState, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { stayingDataMembers } from "../../decision/cluster-view.ts";
+import type { PendingCancelHold } from "../failover/cancel-hold-texts.ts";
 import type { ParametersDocument } from "./parameter-documents.ts";
 
 type ParameterDocument = ParametersDocument["parameters"][number];
@@ -47,6 +49,8 @@ export interface ParametersView {
    */
   readonly names: readonly string[] | null;
   readonly notices: readonly string[];
+  /** The servers' answers lack a restart that guacamole's own module waits for. */
+  readonly pendingCancelHoldOf?: (id: MemberId) => PendingCancelHold | undefined;
   readonly unapplied?: ParametersDocument["unapplied"];
   /**
    * Decides which values are masked for the caller. Null if the caller may see everything, even passwords.
@@ -102,9 +106,16 @@ export function describeParameters(view: ParametersView): ParametersDocument {
         };
       }),
     })),
-    pendingRestart: namesByMember(({ settings }) =>
-      settings.filter(({ pendingRestart }) => pendingRestart).map(({ name }) => name),
-    ),
+    pendingRestart: answeredMembers.flatMap(({ id, said: { settings } }) => {
+      const cancelHold = view.pendingCancelHoldOf?.(id);
+      const pending = new Set(
+        settings.filter(({ pendingRestart }) => pendingRestart).map(({ name }) => name),
+      );
+      if (cancelHold !== undefined) pending.add(SHARED_PRELOAD_LIBRARIES);
+      return pending.size === 0
+        ? []
+        : [{ member: memberName(state, id), names: [...pending], ...(cancelHold && { cancelHold }) }];
+    }),
     alterSystem: answeredMembers.flatMap(({ id, said: reported }) =>
       reported.altered.map(({ name, value }) => ({
         member: memberName(state, id),

@@ -1,7 +1,9 @@
 /** The API schemas for PostgreSQL's parameters. */
+
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
 import { NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
+import { pendingCancelHold } from "../members/member-documents.ts";
 import { RestartWindowSchema } from "../members/window-documents.ts";
 
 /** The changes to one layer of parameters. */
@@ -135,9 +137,12 @@ export const ParametersSchema = t.Object(
       }),
       { description: "Configured parameters, and those that differ from PostgreSQL's defaults" },
     ),
-    pendingRestart: t.Array(t.Object({ member: t.String(), names: t.Array(t.String()) }), {
-      description: "The members that need a restart. Those in `unapplied` may be missing",
-    }),
+    pendingRestart: t.Array(
+      t.Object({ member: t.String(), names: t.Array(t.String()), cancelHold: t.Optional(pendingCancelHold) }),
+      {
+        description: "The members that need a restart. Those in `unapplied` may be missing",
+      },
+    ),
     restartWindow: t.Optional(RestartWindowSchema),
     alterSystem: t.Optional(
       t.Array(t.Object({ member: t.String(), name: t.String(), value: t.String() }), {

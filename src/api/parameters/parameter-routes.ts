@@ -12,6 +12,8 @@ import {
 } from "../../cluster/spec/secrets.ts";
 import { postgresWithoutDefaults } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
+import { statusOf } from "../../decision/cluster-snapshot.ts";
+import { pendingCancelHoldOf } from "../failover/describe-cancel-hold.ts";
 import { type Caller, includesScope } from "../http/access.ts";
 import { changeToSpec } from "../http/change-spec.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
@@ -132,6 +134,7 @@ async function showParameters(
       names,
       notices,
       unapplied,
+      pendingCancelHoldOf: (id) => pendingCancelHoldOf(state, statusOf(readSnapshot(ports), id)),
       hides: hidingRuleForParameters(caller, state),
     }),
     ...describeRestartWindow(state, ports.clock.wallMs()),

@@ -2,21 +2,17 @@
  * Summarizes the last failover in a few sentences, for an operator who opens `status` or the console within a
  * day of it.
  */
+
 import { renderDuration } from "../../base/duration.ts";
+import { isFailover } from "../../cluster/failover/failover-history.ts";
 import { writeDowntimeMsOf } from "../../cluster/failover/write-downtime.ts";
-import type { ClusterState, FailoverRecord } from "../../cluster/state.ts";
+import type { ClusterState } from "../../cluster/state.ts";
 import { isReason, REASONS } from "../../decision/reasons.ts";
+import { describeCancelledLoss } from "../failover/describe-cancel-hold.ts";
 import { toInstant, toWholeSecondInstant } from "../http/instant.ts";
 import type { ClusterDocument } from "./cluster-documents.ts";
 
 const RECENT_FAILOVER_MS = 24 * 3_600_000;
-
-/**
- * Checks whether a record is that of an automatic or manual failover. Switchovers, restores and major
- * upgrades have such records too, but they are planned and surprise nobody.
- */
-export const isFailover = ({ kind, reason }: FailoverRecord) =>
-  kind === "automatic" || reason === "operator" || reason === "loss-accepted";
 
 export function describeRecentFailover(
   { failovers = [] }: ClusterState,
@@ -35,15 +31,17 @@ export function describeRecentFailover(
   const earlierLoss = failovers.findLast(
     (each) => each.guaranteed !== undefined && each.loss !== null && wallMs - each.atMs <= RECENT_FAILOVER_MS,
   );
+  const cancelledLoss = describeCancelledLoss(record);
   const sentences = [
     `${headline} at ${toWholeSecondInstant(atMs)}${to === null ? ", not finished" : ""}.`,
     isReason(reason) && `Cause at that time: ${REASONS[reason]}`,
     downtimeMs !== null && `Writes were unavailable for ${renderDuration(downtimeMs)}.`,
     loss !== null && `Acknowledged commits may have been lost: ${loss}.`,
+    cancelledLoss,
     loss === null &&
       to !== null &&
       (earlierLoss === undefined
-        ? "No synchronous commit was lost."
+        ? cancelledLoss === null && "No synchronous commit was lost."
         : `Failover ${earlierLoss.number} may have lost acknowledged commits: ${earlierLoss.loss}.`),
     count > 0 && `These unlogged tables were emptied: ${first.join(", ")}${more}.`,
     latestRecord?.to != null &&

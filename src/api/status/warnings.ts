@@ -19,6 +19,7 @@ import { describeUnreadableWal } from "../backup/describe-restorable.ts";
 import { describeRetentionProblems } from "../backup/describe-retention.ts";
 import { describeStanzaProblems } from "../backup/describe-stanza.ts";
 import { describeMissingKey } from "../backup/describe-state-keys.ts";
+import { describeUnheldCancels } from "../failover/describe-cancel-hold.ts";
 import { describePlacement } from "../failover/describe-placement.ts";
 import { describeVanishedWal } from "../failover/describe-vanished-wal.ts";
 import { describeRulesNotInForce } from "../hba/describe-hba.ts";
@@ -96,6 +97,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot
     ...describeKubernetesProblems(snapshot),
     ...describeLostCommits(snapshot),
     ...describeAsyncCommitOverrides(snapshot),
+    ...describeUnheldCancels(snapshot),
     ...describeReadOnly(snapshot),
     ...describeObstacles(snapshot),
     ...describeSharedStandbyNames(snapshot),

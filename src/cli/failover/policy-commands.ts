@@ -171,6 +171,12 @@ function setCommandWithOptions() {
         "auto: keep WAL for members that run or are stopped on purpose; yes: also for lost ones, up to max_slot_wal_keep_size; no: only wal_keep_size",
       ).choices(["yes", "no", "auto"]),
     )
+    .addOption(
+      yesOrNoOption(
+        "--hold-cancels <yes|no>",
+        "a query timeout does not end a commit's wait for a standby; with no, a failover can lose such a commit; a change needs a restart",
+      ),
+    )
     .addOption(yesOrNoOption("--warm-standbys <yes|no>", "standbys keep the primary's hot blocks in memory"))
     .option("--yes", "do not ask for confirmation")
     .addHelpText(
@@ -344,6 +350,7 @@ function topologyChangeOf(
     delays: options.applyDelay,
     cloneRateMax: options.cloneRateMax === 0 ? null : options.cloneRateMax,
     memberSlots: memberSlots === "auto" ? null : memberSlots && memberSlots === "yes",
+    holdCancels: options.holdCancels && options.holdCancels === "yes",
     warmStandbys: options.warmStandbys && options.warmStandbys === "yes",
   };
   requireChange(change, "See 'guacamole topology set --help'.");
@@ -379,6 +386,9 @@ function renderTopology(topology: TopologyDocument): string {
     : "failover";
   const lines = [
     `commits    ${commitsText}`,
+    ...(topology.holdCancels === undefined || durability.mode === "async"
+      ? []
+      : [`cancels    ${topology.holdCancels ? "do not end" : "end"} a commit's wait for a standby`]),
     `on crash   ${onCrash} (${failover.onCrash})`,
     `failovers  for ${renderDuration(failover.calmMs)} after one, the heartbeat timeout is doubled; delayed if ${failover.crashLoopCount} primaries in a row crash within ${renderDuration(failover.crashLoopMs)}`,
     ...(placement === undefined ? [] : [`zone       ${renderPlacement(placement)}`]),

@@ -92,7 +92,9 @@ export function renderFailover(failover: FailoverDocument): string {
 
 function renderLosses(failover: FailoverDocument): readonly string[] {
   const otherLosses = renderOtherLosses(failover);
-  if (failover.loss !== null) return [`Possible loss: ${failover.loss}.`, ...otherLosses];
+  const { loss, cancelledLoss } = failover;
+  const commitLosses = [loss === null ? [] : `Possible loss: ${loss}.`, cancelledLoss ?? []].flat();
+  if (commitLosses.length > 0) return [...commitLosses, ...otherLosses];
   if (failover.to === null) return ["Whether a commit is lost is not known until a successor is chosen."];
   return otherLosses.length === 0
     ? ["No acknowledged commit was lost."]

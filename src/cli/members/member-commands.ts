@@ -57,7 +57,7 @@ function divergedWalCommand(ports: CliPorts) {
   return clientCommand("forks")
     .summary("list the transactions in a former primary's diverged WAL")
     .description(
-      "Lists transactions that a former primary committed but the new primary never received, without guacamole's own test commits. This diverged WAL (a fork) is saved before the data directory is rewound, and the last three forks are kept. With synchronous replication none of them was acknowledged, unless an operator accepted data loss ('guacamole history'). After a forced recovery or promotion, the list can include transactions that the primary has too.",
+      "Lists transactions that a former primary committed but the new primary never received, without guacamole's own test commits. This diverged WAL (a fork) is saved before the data directory is rewound, and the last three forks are kept. With synchronous replication none of them was acknowledged, unless 'guacamole history' reports a possible loss. After a forced recovery or promotion, the list can include transactions that the primary has too.",
     )
     .argument("<member>", "name of the member")
     .addHelpText("after", "\nExample:\n  guacamole member forks m1 --output json")

@@ -1,3 +1,4 @@
+import { explainPendingNames } from "../../api/failover/cancel-hold-texts.ts";
 import type { ParametersDocument } from "../../api/parameters/parameter-documents.ts";
 import { RESTORE_COMMAND_PARAMETER } from "../../cluster/parameters/parameter-rules.ts";
 import { renderLines, renderTable, widthOf, withoutControls } from "../client/render-table.ts";
@@ -183,7 +184,10 @@ function renderNotices({
     ...(parameters.some(({ differsBetweenMembers }) => differsBetweenMembers === true)
       ? ["Values differ between members. 'guacamole config set NAME=VALUE' gives all members one value."]
       : []),
-    ...pendingRestart.map(({ member, names }) => `${member}: pending restart for ${names.join(", ")}`),
+    ...pendingRestart.map(
+      ({ member, names, cancelHold }) =>
+        `${member}: pending restart for ${explainPendingNames(names, cancelHold).join(", ")}`,
+    ),
     ...(restartWindow === undefined || pendingRestart.length === 0 ? [] : [restartWindow.text]),
     ...takenOut.map(
       ({ member, names }) => `${member}: ALTER SYSTEM had set ${names.join(", ")}; this was reverted`,

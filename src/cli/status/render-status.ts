@@ -1,4 +1,5 @@
 import type { ArchiveDocument } from "../../api/backup/archive-documents.ts";
+import { explainPendingNames } from "../../api/failover/cancel-hold-texts.ts";
 import { renderProgress } from "../../api/history/operation-texts.ts";
 import { toWholeSecondInstant } from "../../api/http/instant.ts";
 import type { MemberDocument } from "../../api/members/member-documents.ts";
@@ -121,6 +122,15 @@ export function renderMembers(members: readonly MemberDocument[]): string {
   );
 }
 
+/** Checks whether the warning about the missing module says all that the member's pending restart would. */
+function isRestartWarnedOf(
+  { pendingRestart, pendingCancelHold }: MemberDocument,
+  warnings: ClusterDocument["warnings"],
+): boolean {
+  const isOnlyForModule = pendingCancelHold === "load" && pendingRestart.length === 1;
+  return isOnlyForModule && warnings.some(({ code }) => code === "cancels-unheld");
+}
+
 /** Advises on a limit that is pending on only some servers, which restarts alone may not settle. */
 function renderUnevenLimit(members: readonly MemberDocument[]): string | null {
   const servers = members.filter(({ postgresVersion }) => postgresVersion != null);
@@ -208,10 +218,10 @@ function renderFootnotes(cluster: ClusterDocument, isVerbose: boolean): string {
       : `every member is upgraded; a downgrade is possible until ${cluster.upgradeFinishesAt} ('guacamole upgrade')`,
     ...cluster.runningOperations.map((id) => `operation ${id} is running: 'guacamole operation show ${id}'`),
     ...cluster.members
-      .filter(({ pendingRestart }) => pendingRestart.length > 0)
+      .filter((member) => member.pendingRestart.length > 0 && !isRestartWarnedOf(member, warnings))
       .map(
-        ({ name, pendingRestart }) =>
-          `${name}: pending restart for ${pendingRestart.join(", ")} ('guacamole restart --pending-only')`,
+        ({ name, pendingRestart, pendingCancelHold }) =>
+          `${name}: pending restart for ${explainPendingNames(pendingRestart, pendingCancelHold).join(", ")} ('guacamole restart --pending-only')`,
       ),
     renderUnevenLimit(cluster.members),
     cluster.members.some(({ pendingRestart }) => pendingRestart.length > 0)

@@ -95,6 +95,10 @@ export const WARNINGS = {
     "A role or database lowers synchronous_commit, so a failover may lose its commits.",
     "Run `ALTER ROLE … RESET synchronous_commit`, or the same for the database. Open sessions keep the old value until they reconnect.",
   ),
+  "cancels-unheld": warning(
+    "A server runs without guacamole's module that holds cancel requests. A query timeout can then make a commit report success before a standby has it, and a failover can lose that commit.",
+    "`guacamole status` says why. `guacamole restart --pending-only` loads the module into servers that were started without it. If it cannot be loaded, fix the cause, check it with `guacamole doctor` on that host, and run `guacamole member restart NAME`. `guacamole topology set --hold-cancels no` accepts the risk.",
+  ),
   "read-only-by-default": warning(
     "default_transaction_read_only is on, and writes are refused.",
     "`guacamole status` says where it is set, and how to reset it. If it is intended, add it to the spec with `guacamole database set`.",

@@ -176,7 +176,7 @@ function describeEntry(entry: HistoryEntry): EntryDescription {
 }
 
 function describeFailoverEntry(failover: FailoverDocument): Omit<EntryDescription, "details"> {
-  const { kind, from, to, loss, by, byName = by } = failover;
+  const { kind, from, to, loss, cancelledLoss, by, byName = by } = failover;
   const haveWritesResumed = elapsedMsAtPhaseEnd(failover, "writable") !== null;
   const name = { automatic: "Failover", manual: "Manual failover", switchover: "Switchover" }[kind];
   const tone =
@@ -190,7 +190,10 @@ function describeFailoverEntry(failover: FailoverDocument): Omit<EntryDescriptio
       {haveWritesResumed
         ? `Downtime: ${renderDowntime(failover)}. `
         : "It is unknown when writes resumed, or whether they did. "}
-      {loss !== null ? `Possible loss: ${loss}. ` : to !== null && "No synchronous commit was lost. "}
+      {loss !== null
+        ? `Possible loss: ${loss}. `
+        : to !== null && cancelledLoss === undefined && "No synchronous commit was lost. "}
+      {cancelledLoss !== undefined && `${cancelledLoss} `}
       {haveWritesResumed && renderOtherLosses(failover).map((sentence) => `${sentence} `)}
       {by !== "leader" && (
         <>

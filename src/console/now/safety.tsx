@@ -1,3 +1,4 @@
+import { CANCELLED_LOSS_CLAUSE } from "../../api/failover/cancel-hold-texts.ts";
 import { elapsedMsAtPhaseEnd, renderDowntime } from "../../api/failover/failover-steps.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { JobTile } from "../backup/job-tile.tsx";
@@ -41,11 +42,15 @@ function PrimaryLossTile({ cluster, primary }: Props) {
     return <Tile label={label} value={<Status tone="unknown">Unknown</Status>} />;
   if (read.value === null) return <Tile label={label} value="…" />;
   const { outcome, writableAfterMs, loss, reasonText } = read.value;
+  const isCancelUnheld = cluster.members.some(
+    ({ name, holdsCancels }) => name === primary && holdsCancels === false,
+  );
+  const lossClause = loss ?? (isCancelUnheld ? CANCELLED_LOSS_CLAUSE : "no acknowledged commit is lost");
   const { tone, summary: words } = summarizeOutcome(read.value);
   return (
     <Tile label={label} value={<Status tone={tone}>{words}</Status>}>
       {outcome === "failover" && writableAfterMs !== null
-        ? `In about ${(writableAfterMs / 1_000).toFixed(1)} s. ${clauseToSentence(loss ?? "no acknowledged commit is lost")}`
+        ? `In about ${(writableAfterMs / 1_000).toFixed(1)} s. ${clauseToSentence(lossClause)}`
         : reasonText}
     </Tile>
   );

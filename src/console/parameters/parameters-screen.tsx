@@ -1,4 +1,5 @@
 import { useSignal } from "@preact/signals";
+import { explainPendingNames } from "../../api/failover/cancel-hold-texts.ts";
 import type { ParametersDocument } from "../../api/parameters/parameter-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { ActionButton } from "../acting/action-button.tsx";
@@ -37,7 +38,9 @@ function ParameterProblems({
   members,
 }: { readonly document: ParametersDocument } & Pick<ClusterDocument, "members">) {
   const { pendingRestart, restartWindow, unseen, unapplied = [], fileErrors } = document;
-  const names = [...new Set(pendingRestart.flatMap((each) => each.names))];
+  const names = [
+    ...new Set(pendingRestart.flatMap((each) => explainPendingNames(each.names, each.cancelHold))),
+  ];
   const sentences = [
     ...fileErrors.map(
       ({ member, file, line, error }) => `PostgreSQL on ${member} rejects line ${line} of ${file}: ${error}`,

@@ -373,6 +373,8 @@ export class ModelSupervisor {
       work: this.#resuming === null ? this.#progress() : RESTARTING,
       settingsHash: settings === null ? null : JSON.stringify(settings),
       ...(hasRuleSinceStart(this.#kept) && { hasRule: true }),
+      // The model has no cancel requests, so its server gets the module without a restart.
+      cancelHold: { isLoaded: settings?.holdsCancels === true },
       dialled: settings?.upstream == null ? null : { host: settings.upstream.host },
       needsClone: this.needsClone,
       ancestors,

@@ -82,6 +82,10 @@ export class TinyDisk {
     run(["mount", "-o", "remount,ro", this.directory]);
   }
 
+  refuseCode(): void {
+    run(["mount", "-o", "remount,noexec", this.directory]);
+  }
+
   takeWrites(): void {
     run(["mount", "-o", "remount,rw", this.directory]);
   }
