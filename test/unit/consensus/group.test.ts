@@ -67,8 +67,7 @@ describe("a member that is removed", () => {
     const group = await three();
     const one = group.at(M1);
     expect(await one.propose(leave("m3", M3), WAIT_MS_MAX)).toEqual(APPLIED);
-    one.changeConfig({ voters: [M1, M2], learners: [] });
-    await until(one, () => one.raft.voterIds.length === 2 && !one.raft.isConfigPending);
+    await members.changeConfig(one, { voters: [M1, M2], learners: [] });
     expect(members.fatal.has(M3)).toBe(false);
     expect(await one.propose(forget("m3", M3), WAIT_MS_MAX)).toEqual(APPLIED);
     await eventually(() => members.fatal.has(M3));
@@ -85,8 +84,7 @@ describe("a member that is removed", () => {
     const group = await three();
     const [one, third] = [group.at(M1), group.at(M3)];
     await one.propose(leave("m3", M3), WAIT_MS_MAX);
-    one.changeConfig({ voters: [M1, M2], learners: [] });
-    await until(one, () => one.raft.voterIds.length === 2 && !one.raft.isConfigPending);
+    await members.changeConfig(one, { voters: [M1, M2], learners: [] });
     // A request of each kind is under way when the Raft thread ends.
     const askUntilRemoved = async (ask: () => Promise<unknown>) => {
       while (!members.fatal.has(M3)) await Promise.allSettled([ask()]);
@@ -106,8 +104,7 @@ describe("a member that is removed", () => {
     const one = group.at(M1);
     await members.stop(M3);
     expect(await one.propose(leave("m3", M3), WAIT_MS_MAX)).toEqual(APPLIED);
-    one.changeConfig({ voters: [M1, M2], learners: [] });
-    await until(one, () => one.raft.voterIds.length === 2 && !one.raft.isConfigPending);
+    await members.changeConfig(one, { voters: [M1, M2], learners: [] });
     expect(await one.propose(forget("m3", M3), WAIT_MS_MAX)).toEqual(APPLIED);
     members.journal(M3).length = 0;
     await members.start(group.setups.get(M3) as MemberSetup);

@@ -142,14 +142,14 @@ export class Members {
         .map(({ id, peerAddress }) => ({ id, address: peerAddress })),
     });
     const { voters, learners } = leader.raft.config;
-    await this.#changeConfig(leader, { voters, learners: [...learners, setup.memberId] });
+    await this.changeConfig(leader, { voters, learners: [...learners, setup.memberId] });
     return setup;
   }
 
   /** Makes voters of those who learn, once they have caught up. */
   async promote(leader: Consensus, ...ids: readonly MemberId[]): Promise<void> {
     const { voters, learners } = leader.raft.config;
-    await this.#changeConfig(leader, {
+    await this.changeConfig(leader, {
       voters: [...voters, ...ids],
       learners: learners.filter((id) => !ids.includes(id)),
     });
@@ -159,14 +159,14 @@ export class Members {
    * Has `leader` put a configuration into effect. On a busy host the leadership can move at any time, and a member
    * that loses it forgets the change. So the leadership is brought back, and the change is asked for again.
    */
-  async #changeConfig(leader: Consensus, target: ConfigTarget): Promise<void> {
+  async changeConfig(leader: Consensus, target: ConfigTarget): Promise<void> {
     const [leaderId] = defined(
       [...this.running].find(([, each]) => each === leader),
       "the leader runs",
     );
     const isInEffect = () => {
       const { role, config, isConfigPending } = leader.raft;
-      const hasVoters = target.voters.every((id) => config.voters.includes(id));
+      const hasVoters = target.voters.toSorted().join() === config.voters.toSorted().join();
       const hasLearners = target.learners.every((id) => config.learners.includes(id));
       return (
         role === "leader" && hasVoters && hasLearners && config.outgoing.length === 0 && !isConfigPending
