@@ -47,6 +47,7 @@ const SENTENCES = Object.entries({
   "postmaster.exited": "PostgreSQL has exited.",
   "stop.(escalated|killed-all)": "PostgreSQL did not shut down in time, and is stopped by force.",
   "start.falls-back": "PostgreSQL does not start with the new settings. The previous ones are tried.",
+  "start.without-hold-cancel": "PostgreSQL starts without the module that holds cancel requests.",
   "limits.raised": "PostgreSQL starts with higher limits, which its WAL or its primary requires: {to}.",
   "config.rejected": "PostgreSQL rejects the edited postgresql.conf, so the edit is not applied.",
   "alter-system.undone": "ALTER SYSTEM was undone for {names}. Use 'guacamole config set'.",
