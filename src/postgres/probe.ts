@@ -483,11 +483,12 @@ export class Probe {
   }
 
   /**
-   * Terminates a WAL sender or an idle session. Returns false if the process is neither. Rejects if the
-   * deadline passes.
+   * Terminates a WAL sender or an idle session, or with `mayBeWaiting` a session whose commit waits for a
+   * standby. Returns false if the process is none of these. Rejects if the deadline passes.
    */
-  async evict(pid: number, deadlineMs: number): Promise<boolean> {
-    return (await this.#query(TERMINATE_CLIENT_QUERY, [String(pid)], deadlineMs)).length > 0;
+  async evict(pid: number, mayBeWaiting: boolean, deadlineMs: number): Promise<boolean> {
+    const parameters = [String(pid), String(mayBeWaiting)];
+    return (await this.#query(TERMINATE_CLIENT_QUERY, parameters, deadlineMs)).length > 0;
   }
 
   /**

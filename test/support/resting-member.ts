@@ -157,6 +157,7 @@ export function postgresOf(name: string, clock: CountingClock): MemberPostgres {
         ownNames: [],
         foreignSenders: [],
         idleSession: null,
+        waitingSessions: [],
       },
       databases: { names: ["postgres"], templateTroubles: [], checksumFailure: null },
       tryDatabase: [],

@@ -3,6 +3,7 @@
  * members, and terminates another client's process when a member is refused.
  */
 
+import { isWritable } from "../../cluster/safety/writable.ts";
 import {
   type ConnectionShortages,
   type ConnectionUsage,
@@ -25,10 +26,10 @@ export interface ConnectionShortageWatchOptions extends ThisMember {
   readonly server: {
     crowd(deadlineMs: number): Promise<ConnectionUsage>;
     /**
-     * Terminates a WAL sender or an idle session. Returns false if that process is gone, or if the session is
-     * no longer idle.
+     * Terminates a WAL sender or an idle session, or with `mayBeWaiting` a session whose commit waits for a
+     * standby. Returns false if that process is gone, or is none of these any more.
      */
-    evict(pid: number, deadlineMs: number): Promise<boolean>;
+    evict(pid: number, mayBeWaiting: boolean, deadlineMs: number): Promise<boolean>;
   };
 }
 
@@ -120,8 +121,14 @@ export class ConnectionShortageWatch extends LoopBase<ConnectionShortageWatchOpt
     const usage = await server.crowd(DEADLINE_MS);
     const standbys = consensus.state.members.filter(({ id, kind }) => kind === "data" && id !== selfId);
     this.#shortages = shortagesOf(usage, standbys.length);
-    for (const { of, member, pid, role, application } of decideEvictions(claims(), usage)) {
-      if (await server.evict(pid, DEADLINE_MS))
+    const postgres = status()?.postgres;
+    const areCommitsBlocked = postgres?.kind === "primary" && !isWritable(consensus.state, selfId, postgres);
+    for (const { of, member, pid, role, application } of decideEvictions(
+      claims(),
+      usage,
+      areCommitsBlocked,
+    )) {
+      if (await server.evict(pid, areCommitsBlocked, DEADLINE_MS))
         log.warn("member.room-made", { of, for: member, pid, role, application });
     }
     const openClaims = claims();

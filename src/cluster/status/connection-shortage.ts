@@ -30,6 +30,8 @@ export interface ConnectionUsage {
   readonly foreignSenders: readonly ForeignClient[];
   /** The newest session of another client that is idle outside a transaction. Null if there is none. */
   readonly idleSession: ForeignClient | null;
+  /** The sessions of other clients whose commits wait for a standby. */
+  readonly waitingSessions: readonly ForeignClient[];
 }
 
 /** Reports that other clients have left fewer WAL senders or connections than the members may need. */

@@ -116,13 +116,18 @@ function connectionNeedOf(state: ClusterState, status: MemberStatus): Omit<Conne
 }
 
 /**
- * Chooses the WAL senders and the idle session to terminate. Nothing is terminated while there is free
+ * Chooses the WAL senders and the sessions to terminate. Nothing is terminated while there is free
  * capacity. If another client takes the freed capacity first, that client is then the newest, and is
  * terminated in the next iteration.
+ *
+ * @param areCommitsBlocked true if the primary lacks the standbys for a commit. The commits that wait then keep
+ * their connections until the member that needs one streams, even if their clients have left. All of them are
+ * terminated, because a single freed connection would go to a client that retries.
  */
 export function decideEvictions(
   claims: readonly ConnectionNeed[],
   crowd: ConnectionUsage,
+  areCommitsBlocked: boolean,
 ): readonly Eviction[] {
   const unmetClaimantsOf = (of: ConnectionNeed["of"]) =>
     claims
@@ -131,7 +136,7 @@ export function decideEvictions(
         const obtainedCount = crowd.ownNames.filter((each) => each === name).length;
         return Array.from({ length: Math.max(0, count - obtainedCount) }, () => member);
       });
-  const { senders, connections, foreignSenders, idleSession } = crowd;
+  const { senders, connections, foreignSenders, idleSession, waitingSessions } = crowd;
   const senderEvictions = unmetClaimantsOf("sender")
     .slice(Math.max(0, senders.allowed - senders.used))
     .flatMap((member, index): Eviction[] => {
@@ -139,7 +144,10 @@ export function decideEvictions(
       return occupant === undefined ? [] : [{ ...occupant, of: "sender", member }];
     });
   const [member] = connections.used < connections.allowed ? [] : unmetClaimantsOf("connection");
-  return member === undefined || idleSession === null
-    ? senderEvictions
-    : [...senderEvictions, { ...idleSession, of: "connection", member }];
+  if (member === undefined) return senderEvictions;
+  const sessions = [
+    ...(idleSession === null ? [] : [idleSession]),
+    ...(areCommitsBlocked ? waitingSessions : []),
+  ];
+  return [...senderEvictions, ...sessions.map((each): Eviction => ({ ...each, of: "connection", member }))];
 }

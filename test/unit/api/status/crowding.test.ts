@@ -23,13 +23,21 @@ function crowd(consumers: number, over: Partial<ConnectionUsage> = {}): Connecti
       application: "",
     })),
     idleSession: { pid: 99, role: "app", application: "" },
+    waitingSessions: [],
     ...over,
   };
 }
 
-function ended(m2: Partial<MemberStatus>, seen: ConnectionUsage, isConnected = true): readonly number[] {
+function ended(
+  m2: Partial<MemberStatus>,
+  seen: ConnectionUsage,
+  isConnected = true,
+  areCommitsBlocked = false,
+): readonly number[] {
   const observations = new Map([[M2, observed(statusOf(M2, STANDBY, m2), { isConnected })]]);
-  return decideEvictions(connectionNeedsOn(stateOf(), observations, M1), seen).map(({ pid }) => pid);
+  return decideEvictions(connectionNeedsOn(stateOf(), observations, M1), seen, areCommitsBlocked).map(
+    ({ pid }) => pid,
+  );
 }
 
 function warningsOf(m1: Partial<MemberStatus>) {
@@ -93,6 +101,16 @@ test("an idle session goes only for a rewind that was refused, while the server 
   expect(ended(refused, crowd(0, { ...FULL, idleSession: null }))).toEqual([]);
   expect(ended(refused, crowd(0, { ...FULL, ownNames: ["guacamole_rewind"] }))).toEqual([]);
   expect(ended({ reason: "rewinding" }, crowd(0, FULL))).toEqual([]);
+});
+
+test("waiting commits go only for a rewind that was refused, while no standby can acknowledge them", () => {
+  const refused = { reason: "starting", detail: `pg_rewind: ${refusal("FATAL:  too many clients")}` };
+  const waitingSessions = [7, 8].map((pid) => ({ pid, role: "app", application: "" }));
+  const full = crowd(0, { ...FULL, idleSession: null, waitingSessions });
+  expect(ended(refused, full, true, true)).toEqual([7, 8]);
+  expect(ended(refused, full, true, false)).toEqual([]);
+  expect(ended({ reason: "connecting" }, full, true, true)).toEqual([]);
+  expect(ended(refused, crowd(0, { waitingSessions }), true, true)).toEqual([]);
 });
 
 test("stalled logins are ended only for a member that the primary has refused", () => {
