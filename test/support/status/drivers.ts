@@ -10,6 +10,8 @@
  *   The answer is the number of its columns.
  * - `copy TABLE FILE`, in a transaction that is rolled back after an error.
  * - `cancel SQL`: the query runs until the next line comes, and is cancelled then. The answer is `cancelled`.
+ * - `timed SQL`, only with pgJDBC and lib/pq: the statement has a query timeout of a second. The answer is `ok`.
+ * - `timed-commit SQL`, only with lib/pq: a transaction with that timeout runs the statement, and commits.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -56,6 +58,17 @@ export const NODE_POSTGRES: Driver = {
   command: () => ["node", "--no-deprecation", join(PROGRAMS, "node-postgres-client.mjs")],
 };
 
+export const JDBC: Driver = {
+  name: "pgJDBC",
+  format: "jdbc",
+  refusal: unlessInstalled("libpostgresql-jdbc-java") ?? unlessInPath("javac"),
+  command(root) {
+    if (!existsSync(join(root, "JdbcClient.class")))
+      compile(["javac", "-cp", JAR, "-d", root, join(PROGRAMS, "jdbc-client.java")]);
+    return ["java", "-Xshare:auto", "-XX:TieredStopAtLevel=1", "-cp", `${JAR}:${root}`, "JdbcClient"];
+  },
+};
+
 export const DRIVERS: readonly Driver[] = [
   {
     name: "PDO",
@@ -94,16 +107,7 @@ export const DRIVERS: readonly Driver[] = [
     refusal: unlessInPath("node"),
     command: () => ["node", join(PROGRAMS, "postgres-js-client.mjs")],
   },
-  {
-    name: "pgJDBC",
-    format: "jdbc",
-    refusal: unlessInstalled("libpostgresql-jdbc-java") ?? unlessInPath("javac"),
-    command(root) {
-      if (!existsSync(join(root, "JdbcClient.class")))
-        compile(["javac", "-cp", JAR, "-d", root, join(PROGRAMS, "jdbc-client.java")]);
-      return ["java", "-Xshare:auto", "-XX:TieredStopAtLevel=1", "-cp", `${JAR}:${root}`, "JdbcClient"];
-    },
-  },
+  JDBC,
   {
     name: "pgx",
     format: "pgx",

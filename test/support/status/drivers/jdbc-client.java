@@ -33,6 +33,7 @@ class JdbcClient {
       case "commit" -> transaction(() -> run(words[1], Integer.parseInt(words[2]), Integer.parseInt(words[3])));
       case "copy" -> transaction(() -> copy(words[1], words[2]));
       case "cancel" -> cancel(words[1]);
+      case "timed" -> timed(words[1]);
       default -> throw new IllegalArgumentException(words[0]);
     };
   }
@@ -83,6 +84,14 @@ class JdbcClient {
   static long copy(String table, String path) throws Exception {
     try (var file = new FileInputStream(path)) {
       return db.unwrap(PGConnection.class).getCopyAPI().copyIn("COPY " + table + " FROM STDIN", file);
+    }
+  }
+
+  static String timed(String sql) throws SQLException {
+    try (var statement = db.createStatement()) {
+      statement.setQueryTimeout(1);
+      statement.execute(sql);
+      return "ok";
     }
   }
 
