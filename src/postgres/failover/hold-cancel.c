@@ -6,45 +6,67 @@
  */
 #include <stdbool.h>
 
-enum { SIG_BLOCK = 0, SIG_UNBLOCK = 1, SIGINT = 2 };
-enum { XACT_EVENT_PRE_COMMIT = 5, XACT_EVENT_PARALLEL_PRE_COMMIT = 6, XACT_EVENT_PRE_PREPARE = 7 };
+enum { SIGINT = 2, SA_RESTART = 0x10000000 };
+enum { XACT_EVENT_PRE_COMMIT = 5, XACT_EVENT_PARALLEL_PRE_COMMIT = 6 };
 enum { PGC_POSTMASTER = 1, PGC_S_ARGV = 4 };
-typedef void Utility(void *, const char *, bool, int, void *, void *, void *, void *);
+struct sigaction { void (*handler)(int); unsigned long mask[16]; int flags; void (*restorer)(void); };
+typedef void Utility(void *, const char *, bool, int, void *, void *, void *, void *), Executor(void *, int);
 
-extern int sigprocmask(int, const unsigned long *, void *), atoi(const char *), strcmp(const char *, const char *);
+extern int sigaction(int, const struct sigaction *, struct sigaction *), raise(int), atoi(const char *);
 extern char *strstr(const char *, const char *);
 extern volatile int InterruptPending, QueryCancelPending;
 extern Utility *ProcessUtility_hook, standard_ProcessUtility;
+extern Executor *ExecutorStart_hook, standard_ExecutorStart;
 extern void ProcessInterrupts(void), RegisterXactCallback(void (*)(int, void *), void *);
 extern void SetConfigOption(const char *, const char *, int, int);
 extern const char *GetConfigOption(const char *, bool, bool), *GetCommandTagName(int);
 extern int CreateCommandTag(void *);
+extern bool IsTransactionBlock(void);
 extern unsigned GetTopTransactionIdIfAny(void);
 extern long GetCurrentStatementStartTimestamp(void);
 
-static const unsigned long cancel_signal[16] = {1UL << (SIGINT - 1)};
 static bool is_held;
+static volatile int was_signalled;
+static struct sigaction usual_action;
 /* The start of the last statement whose cancel was held back. */
 static long cancelled_statement;
 static Utility *next_utility;
+static Executor *next_executor;
 
-/* A cancel that has come so far rolls the transaction back. A later one waits until the commit has ended. */
-static void hold(void) {
-  sigprocmask(SIG_BLOCK, cancel_signal, 0);
-  is_held = true;
-  if (cancelled_statement && cancelled_statement == GetCurrentStatementStartTimestamp())
-    InterruptPending = QueryCancelPending = true;
-  cancelled_statement = 0;
-  if (InterruptPending) ProcessInterrupts();
+static void note_signal(int signal) { was_signalled = true; }
+
+static void set_cancel_aside(void) {
+  if (QueryCancelPending) cancelled_statement = GetCurrentStatementStartTimestamp();
   QueryCancelPending = false;
 }
 
-/* A cancel that was held back must not fail what has committed. It ends a procedure at its next commit. */
+/*
+ * The handler is replaced, because another thread would take a blocked signal. This must raise no error, because
+ * a foreign server may have committed already.
+ */
+static void hold(void) {
+  static const struct sigaction noting = {note_signal, {0}, SA_RESTART, 0};
+  if (!is_held) sigaction(SIGINT, &noting, &usual_action);
+  is_held = true;
+  set_cancel_aside();
+}
+
+/* The signal is passed on, because it means something else to some workers. It must not fail what has committed. */
 static void release(void) {
-  sigprocmask(SIG_UNBLOCK, cancel_signal, 0);
-  is_held = false;
-  if (QueryCancelPending) cancelled_statement = GetCurrentStatementStartTimestamp();
-  QueryCancelPending = false;
+  sigaction(SIGINT, &usual_action, 0);
+  if (was_signalled) raise(SIGINT);
+  is_held = was_signalled = false;
+  set_cancel_aside();
+}
+
+/* A statement that goes on after a commit, as a procedure does, gets its cancel before it begins more work. */
+static void resume_cancel(void) {
+  if (!cancelled_statement || is_held) return;
+  bool is_same_statement = cancelled_statement == GetCurrentStatementStartTimestamp();
+  cancelled_statement = 0;
+  if (!is_same_statement) return;
+  InterruptPending = QueryCancelPending = true;
+  ProcessInterrupts();
 }
 
 static void on_transaction(int event, void *unused) {
@@ -53,10 +75,16 @@ static void on_transaction(int event, void *unused) {
   if (!begins && is_held) release();
 }
 
-/* COMMIT PREPARED waits too, but has no event. The end of the transaction around it releases the signal. */
+static void on_executor(void *query, int flags) {
+  resume_cancel();
+  next_executor(query, flags);
+}
+
+/* COMMIT PREPARED and ROLLBACK PREPARED wait without an event. The transaction around them ends the hold. */
 static void on_utility(void *plan, const char *sql, bool is_shared, int context, void *parameters,
                        void *environment, void *receiver, void *completion) {
-  if (strcmp(GetCommandTagName(CreateCommandTag(plan)), "COMMIT PREPARED") == 0) hold();
+  resume_cancel();
+  if (!IsTransactionBlock() && strstr(GetCommandTagName(CreateCommandTag(plan)), " PREPARED")) hold();
   next_utility(plan, sql, is_shared, context, parameters, environment, receiver, completion);
 }
 
@@ -79,4 +107,6 @@ void _PG_init(void) {
   RegisterXactCallback(on_transaction, 0);
   next_utility = ProcessUtility_hook ? ProcessUtility_hook : standard_ProcessUtility;
   ProcessUtility_hook = on_utility;
+  next_executor = ExecutorStart_hook ? ExecutorStart_hook : standard_ExecutorStart;
+  ExecutorStart_hook = on_executor;
 }

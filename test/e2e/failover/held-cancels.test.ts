@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { HOLD_CANCEL_FILE } from "../../../src/postgres/failover/hold-cancel.ts";
 import { type ClusterLife, describeLife, makeCluster, stateDirectoryOf } from "../../support/cluster-life.ts";
-import { ROOT } from "../../support/source-tree.ts";
+import { compileLibrary } from "../../support/postgres/test-library.ts";
 
 const LIBRARIES = "shared_preload_libraries";
 const moduleOf = (member: LocalMember) => join(stateDirectoryOf(member), HOLD_CANCEL_FILE);
@@ -27,15 +27,11 @@ async function restart(life: ClusterLife, member: LocalMember): Promise<void> {
 }
 
 /** Compiles a library that ends the server if another one was loaded before it, as some extensions do. */
-function libraryThatMustComeFirst(directory: string): string {
-  const source = `#define _PG_init unused\n#include "hold-cancel.c"\n#undef _PG_init
-    extern void _exit(int); void _PG_init(void) { if (ProcessUtility_hook) _exit(1); }`;
-  const file = join(directory, "first.so");
-  const flags = ["-shared", "-fPIC", "-DNEWEST_TESTED_MAJOR=99", `-I${ROOT}/src/postgres/failover`];
-  const compiled = Bun.spawnSync(["cc", ...flags, "-o", file, "-xc", "-"], { stdin: Buffer.from(source) });
-  expect(compiled.stderr.toString()).toBe("");
-  return file;
-}
+const libraryThatMustComeFirst = (directory: string) =>
+  compileLibrary(
+    join(directory, "first.so"),
+    "extern void _exit(int); void _PG_init(void) { if (ProcessUtility_hook) _exit(1); }",
+  );
 
 describeLife(
   "the module that holds cancel requests back",

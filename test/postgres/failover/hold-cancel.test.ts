@@ -12,11 +12,11 @@ import {
   type PlainServers,
   testOnPlainServers,
 } from "../../support/postgres/plain-servers.ts";
+import { compileLibrary } from "../../support/postgres/test-library.ts";
 import { untilTrue } from "../../support/until.ts";
 
 const CLIENT = "application_name = 'client'";
 const RECEIVER = "backend_type = 'walreceiver'";
-const SIGINT_BIT = 2n;
 
 async function withModule(
   servers: PlainServers,
@@ -53,17 +53,25 @@ function client(primary: PlainServer, ...statements: readonly string[]): Promise
   return Promise.all([psql.stdout.text(), psql.stderr.text()]).then((texts) => texts.join("").trim());
 }
 
-/** Waits until the client's commit waits, and the kernel holds a cancel signal for its session. */
-async function untilHeld(primary: PlainServer, sendsCancel = true): Promise<void> {
+/** Waits until the client's commit waits, cancels it, and sees it wait on after its session has taken the signal. */
+async function untilHeld(primary: PlainServer): Promise<void> {
   await primary.untilProcess(`${CLIENT} AND wait_event = 'SyncRep'`);
   const pid = primary.pidOf(CLIENT);
-  if (sendsCancel) primary.sql(`SELECT pg_cancel_backend(${pid})`);
-  await untilTrue("the cancel is held", () => {
-    const pending = /^ShdPnd:\s*(\w+)/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1];
-    return (BigInt(`0x${pending}`) & SIGINT_BIT) !== 0n;
-  });
+  primary.sql(`SELECT pg_cancel_backend(${pid})`);
+  await untilTrue("the session has taken the signal, and sleeps again", () =>
+    /^State:\s*S.*^ShdPnd:\s*0+$/ms.test(readFileSync(`/proc/${pid}/status`, "utf8")),
+  );
   expect(primary.sql(`SELECT wait_event FROM pg_stat_activity WHERE ${CLIENT}`)).toBe("SyncRep");
 }
+
+/** The library's thread blocks no signal, like those of OpenBLAS. */
+const libraryWithThread = (directory: string) =>
+  compileLibrary(
+    join(directory, "thread.so"),
+    `extern int pause(void), pthread_create(unsigned long *, void *, void *(*)(void *), void *);
+    static void *rest(void *unused) { for (;;) pause(); }
+    void _PG_init(void) { unsigned long thread; pthread_create(&thread, 0, rest, 0); }`,
+  );
 
 const INSERT = "INSERT INTO kept VALUES (1)";
 
@@ -91,26 +99,55 @@ for (const [name, statements, answer, prepare] of [
     },
   );
 
-testOnPlainServers("Y11: so does PREPARE TRANSACTION", async (servers) => {
-  const { primary, thaw } = await withStalledStandby(servers);
+testOnPlainServers("Y11: so do PREPARE TRANSACTION and ROLLBACK PREPARED", async (servers) => {
+  const { primary, thaw } = await withStalledStandby(servers, "BEGIN; PREPARE TRANSACTION 'earlier'");
+  const terminated = client(primary, "ROLLBACK PREPARED 'earlier'");
+  await untilHeld(primary);
+  primary.sql(`SELECT pg_terminate_backend(${primary.pidOf(CLIENT)})`);
+  expect(await terminated).not.toContain("ROLLBACK PREPARED");
+  await primary.until(`NOT EXISTS (SELECT FROM pg_stat_activity WHERE ${CLIENT})`);
+
   const said = client(primary, "BEGIN", INSERT, "PREPARE TRANSACTION 'p'");
   await untilHeld(primary);
   thaw();
   expect(await said).toBe("BEGIN\nINSERT 0 1\nPREPARE TRANSACTION");
 });
 
+testOnPlainServers("Y11: a session with a second thread is held too", async (servers) => {
+  const { primary, thaw } = await withStalledStandby(servers);
+  const said = client(primary, `LOAD '${libraryWithThread(dirname(primary.directory))}'`, INSERT);
+  await untilHeld(primary);
+  thaw();
+  expect(await said).toBe("LOAD\nINSERT 0 1");
+});
+
 testOnPlainServers(
-  "a procedure's timeout lets its commit wait, and rolls the next one back",
+  "a procedure's timeout lets its commit wait, and fails its next query",
   async (servers) => {
     const { primary, thaw } = await withStalledStandby(servers);
-    const loop = "DO $$BEGIN FOR n IN 1..1000 LOOP INSERT INTO kept VALUES (n); COMMIT; END LOOP; END$$";
-    const said = client(primary, "SET statement_timeout = '3s'", loop, "INSERT INTO kept VALUES (0)");
-    await untilHeld(primary, false);
+    const procedure = `DO $$BEGIN ${INSERT}; COMMIT; PERFORM pg_sleep(600); END$$`;
+    const said = client(primary, "SET statement_timeout = '3s'", procedure, "INSERT INTO kept VALUES (0)");
+    await primary.untilProcess(`${CLIENT} AND wait_event = 'SyncRep' AND now() > query_start + '4s'`);
     thaw();
     expect(await said).toMatch(/^SET\nINSERT 0 1\nERROR: +canceling statement due to statement timeout/);
     expect(primary.rows()).toEqual([0, 1]);
   },
 );
+
+testOnPlainServers("a cancelled procedure splits no transaction with a foreign server", async (servers) => {
+  const { primary, thaw } = await withStalledStandby(servers);
+  const other = await servers.primary({}, "other");
+  const host = /host=(\S+)/.exec(other.conninfo)?.[1];
+  primary.sql(`SET synchronous_commit = local; CREATE EXTENSION postgres_fdw;
+    CREATE SERVER other FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '${host}', dbname 'postgres');
+    CREATE USER MAPPING FOR postgres SERVER other; CREATE FOREIGN TABLE far (n int) SERVER other OPTIONS (table_name 'kept')`);
+  const both = "INSERT INTO far VALUES (n); INSERT INTO kept VALUES (n); COMMIT;";
+  const said = client(primary, `DO $$BEGIN FOR n IN 1..3 LOOP ${both} END LOOP; END$$`);
+  await untilHeld(primary);
+  thaw();
+  expect(await said).toContain("canceling statement");
+  expect([primary.rows(), other.rows()]).toEqual([[1], [1]]);
+});
 
 testOnPlainServers(
   "a session whose cancel is held can be terminated, and its server stopped",
