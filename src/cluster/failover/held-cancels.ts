@@ -6,6 +6,16 @@ export interface CancelHoldStatus {
   readonly isLoaded: boolean;
   /** Why the last start has left the module out, although it was wanted. */
   readonly problem?: string;
+  /**
+   * Set by the member once a primary with the module was writable. Only then do standbys have every commit that an
+   * earlier server without the module has reported.
+   */
+  readonly isProven?: true;
+}
+
+/** Returns the status with `isProven`, which stays until a server without the module is seen. */
+export function withProof(hold: CancelHoldStatus, wasProven: boolean, isWritable: boolean): CancelHoldStatus {
+  return hold.isLoaded && (wasProven || isWritable) ? { ...hold, isProven: true } : hold;
 }
 
 export function wantsCancelsHeld({

@@ -12,5 +12,5 @@ export function cancelHoldField(
   // A server that was started since may have a module that the primary lacked.
   const isSameServer = last?.postgres.kind === "primary" || last?.postgres.kind === "stopped";
   const status = primariesSeen.find((each) => each.epoch === epoch)?.status ?? (isSameServer ? last : null);
-  return state.featureLevel >= 11 && status?.cancelHold?.isLoaded === true ? { hadCancelHold: true } : {};
+  return state.featureLevel >= 11 && status?.cancelHold?.isProven === true ? { hadCancelHold: true } : {};
 }

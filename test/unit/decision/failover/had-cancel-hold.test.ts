@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { apply } from "../../../../src/cluster/apply.ts";
+import { withProof } from "../../../../src/cluster/failover/held-cancels.ts";
 import { isUnderstoodByAll } from "../../../../src/cluster/feature-level.ts";
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
@@ -18,7 +19,7 @@ const withModule = (isLoaded: boolean, postgres: Seen["postgres"] = primary(1, [
   postgres,
   silentMs: 60_000,
   isConnected: false,
-  more: { cancelHold: { isLoaded } },
+  more: { cancelHold: withProof({ isLoaded }, false, true) },
 });
 
 /** Returns what the history records of the module when the lost m1 is replaced. */
@@ -54,4 +55,11 @@ test("a server that was started after the primary's failure says nothing about t
   expect(recordedOf(withModule(true, standby()))).toBeUndefined();
   expect(recordedOf(withModule(true, standby()), seenAsPrimary(false))).toBeUndefined();
   expect(recordedOf(withModule(false, standby()), seenAsPrimary(true))).toBe(true);
+});
+
+test("a module counts once its primary was writable, and until a server without it is seen", () => {
+  const isProven = (isLoaded: boolean, wasProven: boolean, isWritable: boolean) =>
+    withProof({ isLoaded }, wasProven, isWritable).isProven === true;
+  expect([isProven(true, false, false), isProven(true, false, true)]).toEqual([false, true]);
+  expect([isProven(true, true, false), isProven(false, true, true)]).toEqual([true, false]);
 });
