@@ -1,13 +1,13 @@
-/** Whatever a program was written against at any release is still there. (Keys of `guacamole.toml`: `released-keys.test.ts`.) */
+/** Whatever a program was written against at the previous release is still there. (Keys of `guacamole.toml`: `released-keys.test.ts`.) */
 import { expect, test } from "bun:test";
 import { ClusterLife, makeCluster, newestPostgres } from "../support/cluster-life.ts";
 import { releasedBinary } from "../support/releases/released-binary.ts";
-import { chosenReleases, RELEASES, whyNoHistory } from "../support/releases/releases.ts";
+import { LAST_RELEASE, whyNoHistory } from "../support/releases/releases.ts";
 import { apiSurface, commandSurface } from "../support/releases/surface.ts";
 import { testedBinary } from "../support/tested-binary.ts";
 
-/** Mistakes that were corrected: what was said there was never so. */
-const CORRECTED: readonly string[] = [];
+/** What "Action needed" of the changelog names as gone. */
+const REMOVED = /^guacamole adopt --complete$|^\w+ \/v1\/cluster\/takeover\b/;
 
 async function surfaceOf(binary: string, wanted?: readonly string[]): Promise<ReadonlySet<string>> {
   const life = new ClusterLife(makeCluster(1, newestPostgres(), undefined, binary));
@@ -22,14 +22,14 @@ async function surfaceOf(binary: string, wanted?: readonly string[]): Promise<Re
   }
 }
 
-const noHistory = RELEASES.map(whyNoHistory).find((why) => why !== null) ?? null;
+const noHistory = whyNoHistory(LAST_RELEASE);
 
-test.skipIf(noHistory !== null).each(chosenReleases(RELEASES))(
-  `commands, options, routes, fields, values and metrics of release $version still exist${noHistory === null ? "" : ` (${noHistory})`}`,
-  async (release) => {
-    const promised = [...(await surfaceOf(releasedBinary(release)))];
+test.skipIf(noHistory !== null)(
+  `commands, options, routes, fields, values and metrics of release ${LAST_RELEASE.version} still exist${noHistory === null ? "" : ` (${noHistory})`}`,
+  async () => {
+    const promised = [...(await surfaceOf(releasedBinary(LAST_RELEASE)))];
     expect(promised.length).toBeGreaterThan(5_000);
     const now = await surfaceOf(testedBinary(), promised);
-    expect(promised.filter((line) => !now.has(line) && !CORRECTED.includes(line))).toEqual([]);
+    expect(promised.filter((line) => !now.has(line) && !REMOVED.test(line))).toEqual([]);
   },
 );

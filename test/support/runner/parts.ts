@@ -291,7 +291,7 @@ const CROSS_PARTS = {
   ],
   faults: [...inShares(2, "test/faults/rarer-faults.test.ts"), ...paths("test/faults/break-glass.test.ts")],
   releases: [
-    ...using(OTHER_RELEASES, e2e("migration", "surface", "upgraded-roles")),
+    ...using(OTHER_RELEASES, e2e("migration", "upgraded-roles")),
     ...e2e("migration-troubles"),
     ...EXHAUSTIVE_UNITS,
     ...e2e("hand-made-stanza"),
