@@ -28,7 +28,9 @@ export class CancelHold {
 
   get status(): CancelHoldStatus {
     const { running, place } = this.#components.postmaster;
-    if (running !== null && place !== null && running.pid !== this.#seen?.pid) {
+    // An absence is checked again. After a power failure, the pid file of an earlier server with the same id makes
+    // a server seem to listen before it has loaded its libraries.
+    if (running !== null && place !== null && !(running.pid === this.#seen?.pid && this.#seen.isLoaded)) {
       // The process may have exited meanwhile, which leaves no memory map.
       const maps = nullOnError(() => readFileSync(`/proc/${running.pid}/maps`, "utf8"));
       if (maps) this.#seen = { pid: running.pid, isLoaded: maps.includes(`/${HOLD_CANCEL_FILE}`) };

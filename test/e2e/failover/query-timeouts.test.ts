@@ -2,17 +2,14 @@
 import { afterAll, afterEach, expect } from "bun:test";
 import { appendFileSync, mkdtempSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { nullOnError } from "../../../src/base/on-error.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
-import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { type ClusterLife, describeLife, makeCluster, stateDirectoryOf } from "../../support/cluster-life.ts";
 import { NamespaceNetwork } from "../../support/hosts/network-namespaces.ts";
 import { pgBouncerProgram, whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
 import { APP, bringUpPooled, makePooledCluster, untilPooled } from "../../support/pooler/pooled-life.ts";
 import { nextPort } from "../../support/ports-in-turn.ts";
 import { Application, buildGoProgram, JDBC, whyNoLibPq } from "../../support/status/drivers.ts";
 import { Haproxy, whyNoHaproxy } from "../../support/status/haproxy.ts";
-
-const SIGINT_BIT = 2n;
 
 const refusal = JDBC.refusal ?? whyNoLibPq ?? whyNoHaproxy ?? whyNoPgBouncer();
 const networkRefusal = refusal ?? NamespaceNetwork.refusal();
@@ -89,16 +86,13 @@ class Inserts {
     const waiting = `SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND usename = '${APP.user}'`;
     let held = 0;
     await life.until("all cancel requests have arrived", async () => {
-      held = ((await life.sql(primary, waiting)).match(/^\d+$/gm) ?? []).filter(hasPendingCancel).length;
+      const log = readFileSync(join(stateDirectoryOf(primary), "postgresql.log"), "utf8");
+      const pids = (await life.sql(primary, waiting)).match(/^\d+$/gm) ?? [];
+      held = pids.filter((pid) => log.includes(`sending SIGINT to process ${pid}\n`)).length;
       return held >= this.#unanswered;
     });
     return held;
   }
-}
-
-function hasPendingCancel(pid: string): boolean {
-  const status = nullOnError(() => readFileSync(`/proc/${pid}/status`, "utf8")) ?? "";
-  return (BigInt(`0x${/^ShdPnd:\s*(\w+)/m.exec(status)?.[1] ?? 0}`) & SIGINT_BIT) !== 0n;
 }
 
 async function storedOn(life: ClusterLife, member: LocalMember): Promise<readonly string[]> {
@@ -145,6 +139,8 @@ describeLife(
       await life.form("orders");
       await life.cluster.initialize();
       await life.command("pooler", "set", "--mode", "session", "--no-wait");
+      // At this level PostgreSQL logs each cancel request.
+      await life.command("config", "set", "log_min_messages=debug2");
       const [primary, standby] = await pairOf(life);
       await life.sql(primary, `CREATE ROLE ${APP.user} LOGIN PASSWORD '${APP.password}'`);
       await life.sql(primary, `CREATE DATABASE ${APP.database} OWNER ${APP.user}`);
