@@ -3,6 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { DATA_SHAPES } from "../../soak/data-shape.ts";
 import { adviceIn } from "../../soak/healing.ts";
 import { actionNamed, drawScript, readScript, writeScript } from "../../soak/script.ts";
+import { SHAPES } from "../../soak/shape.ts";
 import { loadSubjects } from "../../soak/subject.ts";
 
 const actions = (await loadSubjects()).flatMap((subject) => subject.actions);
@@ -28,10 +29,10 @@ describe("a script", () => {
     expect(new Set(scripts.map(({ shape }) => shape[name]))).toEqual(new Set(DATA_SHAPES[name]));
   });
 
-  test("has large segments in created and in adopted clusters, and the largest only without an archive", () => {
+  test("has large segments in clusters of every origin, and the largest only without an archive", () => {
     const above = (mb: number) =>
       scripts.map(({ shape }) => shape).filter((shape) => Number(shape["segment-mb"]) > mb);
-    expect(new Set(above(32).map(({ origin }) => origin))).toEqual(new Set(["init", "adopted"]));
+    expect(new Set(above(32).map(({ origin }) => origin))).toEqual(new Set(SHAPES.origin));
     expect(new Set(above(64).map(({ archive }) => archive))).toEqual(new Set(["no"]));
   });
 
