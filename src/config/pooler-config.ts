@@ -33,8 +33,7 @@ export function buildPooler(
 }
 
 /**
- * Returns the pool mode that the cluster gets if this host's pooler is its first. Returns null if the file
- * chooses no mode.
+ * Returns the pool mode of a cluster that this host forms. Returns null if the file chooses no mode.
  */
 export function buildFirstPoolMode(keys: ConfigKeyReader): PoolMode | null {
   const modeText = keys.text("pooler.first-mode");

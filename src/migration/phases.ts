@@ -18,27 +18,28 @@ interface Migrated {
   readonly events: readonly ClusterEvent[];
 }
 
-/** The state gets this release's level at once, so that no earlier release starts with it. */
+/**
+ * The state gets this release's level at once, so that no earlier release starts with it. What that level does
+ * to the spec is left to the second phase: a new generation would make the unapplied changes of the spec stale.
+ */
 export function beginMigration(state: ClusterState, stamp: MigrationStamp): ClusterState {
-  return { ...raised(state, stamp).state, migration: { fromLevel: state.featureLevel } };
+  const migration = { fromLevel: state.featureLevel };
+  return { ...migrateState(state, raiseCommand(stamp)), featureLevel: FEATURE_LEVEL, migration };
 }
 
 /** Runs the steps again, because they also concern the old commands that were applied since the first phase. */
 export function finishMigration({ migration, ...state }: ClusterState, stamp: MigrationStamp): Migrated {
-  return raised({ ...state, featureLevel: defined(migration, "a migration has begun").fromLevel }, stamp);
+  const old = { ...state, featureLevel: defined(migration, "a migration has begun").fromLevel };
+  const command = raiseCommand(stamp);
+  const { state: raised, events, error } = apply(migrateState(old, command), command);
+  if (error !== undefined) throw error;
+  return { state: defined(raised, "no command removes the state"), events };
 }
 
 /** Returns the state from which a recovery continues. Its one member need not agree with anybody. */
 export function migratedForRecovery(state: ClusterState, stamp: MigrationStamp): ClusterState {
   if (state.migration !== undefined) return finishMigration(state, stamp).state;
   return state.featureLevel < OLDEST_LEVEL ? migrateState(state, raiseCommand(stamp)) : state;
-}
-
-function raised(old: ClusterState, stamp: MigrationStamp): Migrated {
-  const command = raiseCommand(stamp);
-  const { state, events, error } = apply(migrateState(old, command), command);
-  if (error !== undefined) throw error;
-  return { state: defined(state, "no command removes the state"), events };
 }
 
 function raiseCommand(stamp: MigrationStamp): Command {

@@ -53,9 +53,8 @@ function withInheritedArchive(state: ClusterState): ClusterState {
 }
 
 /**
- * Keeps the reset between transactions off. The poolers of 0.4.0 have none, and applications rely on that:
- * they `SET search_path` after they connect, for example. The current pool mode is ignored, because session
- * pooling may be a measure for some hours, which `guacamole spec rollback` or an old spec file undoes.
+ * Records that the poolers of 0.4.0 have no reset between transactions. Like the previous release, this build
+ * then keeps the reset off until feature level 11.
  */
 function withPoolersLeftWithoutReset(state: ClusterState): ClusterState {
   return hasPoolers(state) ? { ...state, pooledWithoutReset: true } : state;

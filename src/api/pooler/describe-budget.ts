@@ -1,8 +1,9 @@
 /** Describes the poolers' connection budget for the API. */
 import { type BudgetUse, budgetUseOf } from "../../cluster/pooler/budget.ts";
 import type { Pool } from "../../cluster/pooler/pooler.ts";
-import { modeOf, type PoolerSpec } from "../../cluster/pooler/pooler-spec.ts";
+import { modeOf, type PoolerSpec, poolerOf } from "../../cluster/pooler/pooler-spec.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
+import { queryWaitTimeoutOf } from "../../postgres/pooler/pool-limits.ts";
 import type { Warning } from "../status/warning.ts";
 
 const BUDGET_REMEDY =
@@ -56,7 +57,7 @@ export function describeBudgetWaits(snapshot: ClusterSnapshot): Warning[] {
   return [
     {
       code: "pooler-budget-used",
-      text: `${waiting} ${waiting === 1 ? "client is waiting" : "clients are waiting"} for a server connection. The poolers use ${used} of the ${connections} connections that they may open to the primary${directClientsClause}. In transaction pooling they queue. In session pooling a new client waits up to two minutes for a free connection.`,
+      text: `${waiting} ${waiting === 1 ? "client is waiting" : "clients are waiting"} for a server connection. The poolers use ${used} of the ${connections} connections that they may open to the primary${directClientsClause}. In transaction pooling they queue. In session pooling a new client waits for a session to end, and fails with query_wait_timeout after ${queryWaitTimeoutOf(poolerOf(snapshot.state.spec))} s.`,
       hint: `'guacamole pooler show' lists the pools. ${BUDGET_REMEDY}`,
     },
   ];

@@ -29,13 +29,13 @@ export const PoolerSpecSchema = t.Object(
   {
     mode: t.Optional(
       mode(
-        "The pool mode. `session` works with every driver. `transaction` keeps clients connected through a switchover, but loses commits with some drivers. Default: transaction, with a warning until one is chosen",
+        "The pool mode. `session` works with every driver. `transaction` keeps clients connected through a switchover, but loses commits with some drivers. A new cluster has `session`. If absent, the modes stay as they are",
       ),
     ),
     isModeChosen: t.Optional(
       t.Boolean({
         description:
-          "Whether `transaction` was chosen explicitly. Setting `mode` is enough, unless `poolSize`, `maxClients` and `pauseTimeout` are all given too: that is treated as an export or a response sent back, and does not count as a choice",
+          "Whether `transaction` was chosen explicitly. Setting `mode` is enough, unless `poolSize`, `maxClients` and `pauseTimeout` are all given too: that is treated as an export, which can end session pooling only with `isModeChosen: true`",
       }),
     ),
     roles: byRole(
@@ -69,7 +69,7 @@ export const PoolerSpecSchema = t.Object(
     reset: t.Optional(
       t.Boolean({
         description:
-          "Transaction pooling resets a server connection after each transaction. False is faster, but a client's settings, role, temporary tables and locks leak to the next client, and migrations need `pooler reconnect`. Default: true, which responses omit; but false in a cluster whose poolers are older than this setting",
+          "Transaction pooling resets a server connection after each transaction. False is faster, but a client's settings, role, temporary tables and locks leak to the next client, and migrations need `pooler reconnect`. Default: true, which responses omit",
       }),
     ),
     keepPrepared: t.Optional(

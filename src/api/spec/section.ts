@@ -61,6 +61,8 @@ export interface Section<Key extends SectionKey = SectionKey, Schema extends TSc
    * @throws {ApiProblem} 422
    */
   read(sent: NoInfer<NonNullable<Static<Schema>>>, call: SpecCall): StoredSection<Key> | null;
+  /** Returns the stored form for a section that was sent as null. If absent, null removes the section. */
+  readNull?(call: SpecCall): StoredSection<Key> | null;
   /** Checks whether two stored forms of the section mean the same. If absent, they are compared as JSON. */
   isSame?(present: ClusterSpec[Key], wanted: ClusterSpec[Key]): boolean;
   /**

@@ -65,7 +65,7 @@ export const SpecBodySchema = t.Object(
     minProperties: 1,
     title: "SpecBody",
     description:
-      "A section that is missing stays as it is. A section that is sent replaces all that was set there, and null restores its default. A masked secret stays unchanged.",
+      "A section that is missing stays as it is. A section that is sent replaces all that was set there, and null restores its default, except for the pool modes. A masked secret stays unchanged.",
     examples: [
       {
         durability: { mode: "quorum", synchronousStandbys: 1, onQuorumLoss: "block" },
@@ -109,10 +109,10 @@ export function targetSpecOf(call: SpecCall, body: SpecBody): ClusterSpec {
   const shownForms = [hidingRuleForCaller(call), hidingRuleForExport(call)].map((hides) =>
     describeSpec(state, state.spec, hides),
   );
-  const changedSections = SECTIONS.flatMap(({ key, read }) => {
+  const changedSections = SECTIONS.flatMap(({ key, read, readNull }) => {
     const sent = body[key];
     const isChanged = sent !== undefined && !shownForms.some((each) => isSameJson(sent, each[key]));
-    return isChanged ? [[key, sent && read(sent, call)]] : [];
+    return isChanged ? [[key, sent === null ? readNull?.(call) : read(sent, call)]] : [];
   });
   return withSections(state.spec, Object.fromEntries(changedSections));
 }

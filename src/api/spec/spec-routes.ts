@@ -12,6 +12,7 @@ import { queryFlag } from "../http/schema.ts";
 import { describeTags, members, tagChangesOf } from "../members/members-section.ts";
 import { hidingRuleForCaller, hidingRuleForExport } from "../parameters/hiding-rules.ts";
 import { withCurrentArchiving } from "../parameters/postgres-section.ts";
+import { withoutUnchosenMode } from "../pooler/pooler-section.ts";
 import {
   earlierPasswordNotices,
   ignoredPasswordNotices,
@@ -229,7 +230,8 @@ export const specRoutes = [
         withPresentRotationsAndDrops(version, present),
         call.state.spec,
       );
-      const { target, notices: dropNotices } = withoutPastDrops(earlier, call.state.spec);
+      const { target: restored, notices: dropNotices } = withoutPastDrops(earlier, call.state.spec);
+      const { target, notices: modeNotices } = withoutUnchosenMode(restored, call.state);
       // The parameters of an earlier version were accepted at that time, so an unknown name is not a typing
       // error.
       const { change, notices } = await validateSpec({ ...call, declaresSettings: true }, target);
@@ -238,6 +240,7 @@ export const specRoutes = [
         reason: `rollback to spec version ${generation}`,
         result: [
           ...dropNotices,
+          ...modeNotices,
           ...keptNotices,
           ...keptRotationNotices(version, present.spec),
           ...earlierPasswordNotices(target, call.state.spec),

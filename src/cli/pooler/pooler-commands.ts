@@ -90,7 +90,7 @@ function setCommand(ports: CliPorts) {
     .addOption(
       new Option(
         "--mode <mode>",
-        "the pool mode; 'default' removes a role's own mode (transaction until a mode is chosen)",
+        "the pool mode; 'default' removes a role's own mode (initially session)",
       ).choices([...POOL_MODES, "default"] as const),
     )
     .addOption(

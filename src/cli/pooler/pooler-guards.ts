@@ -5,7 +5,7 @@
 import { Option } from "@commander-js/extra-typings";
 import type { PoolerChange, PoolerDocument } from "../../api/pooler/pooler-documents.ts";
 import { KEEP_PREPARED_PRICE, UNNAMED_STATEMENT_WORKAROUNDS } from "../../cluster/pooler/mode-notices.ts";
-import { keepsPreparedStatements } from "../../cluster/pooler/pooler-spec.ts";
+import { hasTransactionPooling, keepsPreparedStatements } from "../../cluster/pooler/pooler-spec.ts";
 import { yesOrNoOption } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { warnWithCountdown } from "../client/warn-first.ts";
@@ -13,7 +13,7 @@ import { warnWithCountdown } from "../client/warn-first.ts";
 export const resetOption = () =>
   yesOrNoOption(
     "--reset <yes|no>",
-    "whether transaction pooling resets a server connection between two clients (initially yes; no if the poolers are older than this option)",
+    "whether transaction pooling resets a server connection between two clients (initially yes)",
   ).conflicts("role");
 
 export const keepPreparedOption = () =>
@@ -84,8 +84,8 @@ export async function warnOfDisabledSafeguards(
  * Checks whether server connections are not reset between clients (`--reset no`) while some role has
  * transaction pooling. With session pooling, a server connection is reset in any case.
  */
-export function lacksConnectionReset({ reset, mode, roles = {} }: PoolerDocument["settings"]): boolean {
-  return reset === false && [{ mode }, ...Object.values(roles)].some((each) => each.mode === "transaction");
+export function lacksConnectionReset(settings: PoolerDocument["settings"]): boolean {
+  return settings.reset === false && hasTransactionPooling(settings);
 }
 
 /** Renders the safeguards whose values are not the default, for the line of settings in `pooler show`. */

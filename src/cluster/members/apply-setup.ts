@@ -11,6 +11,7 @@ import type { Command } from "../command.ts";
 import { FEATURE_LEVEL, OLDEST_LEVEL } from "../feature-level.ts";
 import { admitOperation } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
+import { storePoolMode } from "../pooler/apply-level.ts";
 import { droppedSlotsAtInitialization } from "../replication/apply-slots.ts";
 import type { ClusterState } from "../state.ts";
 import { memberById, memberName } from "../state.ts";
@@ -112,8 +113,7 @@ export function raiseFeatureLevel(
     `the log is of feature level ${change.level}; this binary understands up to ${FEATURE_LEVEL} (upgrade it)`,
   );
   if (change.level <= state.featureLevel) return refuse(state, "feature-level-reached");
-  return accept(
-    { ...state, featureLevel: change.level },
-    event(command, "cluster.feature-level", { level: change.level }),
-  );
+  const raised = storePoolMode({ ...state, featureLevel: change.level }, command);
+  const levelEvent = event(command, "cluster.feature-level", { level: change.level });
+  return { ...raised, events: [levelEvent, ...raised.events] };
 }

@@ -51,7 +51,7 @@ export interface ClusterSpec {
   readonly backups?: BackupsSpec;
   /** If absent, pending restarts wait for an operator. */
   readonly maintenance?: MaintenanceSpec;
-  /** If absent, `DEFAULT_POOLER` applies. */
+  /** Absent only below feature level 11, where `UNCHOSEN_POOLER` then applies. */
   readonly pooler?: PoolerSpec;
   /** If absent, `DEFAULT_BREAK_GLASS` applies. */
   readonly breakGlass?: BreakGlassPolicy;
@@ -379,8 +379,8 @@ export const DEFAULT_SPEC: ClusterSpec = {
 const DEFAULT_HEARTBEAT_TIMEOUT_MS = 6_500;
 
 /**
- * The spec of a new cluster. Only the heartbeat timeout is long. Raft elections stay quick, because they harm
- * no client.
+ * The spec of a new cluster, apart from its pool mode. Only the heartbeat timeout is long. Raft elections stay
+ * quick, because they harm no client.
  */
 export const NEW_CLUSTER_SPEC: ClusterSpec = {
   ...DEFAULT_SPEC,

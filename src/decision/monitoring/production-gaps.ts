@@ -8,17 +8,10 @@ import { covers } from "../../cluster/hba/hba-lint.ts";
 import { accessForMembers, accessInForce } from "../../cluster/hba/hba-own.ts";
 import type { HbaRule } from "../../cluster/hba/hba-rule.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
-import { lacksChosenMode } from "../../cluster/pooler/unchosen-mode.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { isJobPending } from "../backup/decide-job.ts";
 
-export const PRODUCTION_GAP_CODES = [
-  "rehearsed-backup",
-  "somebody-told",
-  "tls",
-  "pool-mode",
-  "failure-domains",
-] as const;
+export const PRODUCTION_GAP_CODES = ["rehearsed-backup", "somebody-told", "tls", "failure-domains"] as const;
 
 export interface ProductionGap {
   readonly code: (typeof PRODUCTION_GAP_CODES)[number];
@@ -49,7 +42,6 @@ export function productionGaps(
     backupGap(state, statuses),
     notificationGap(statuses),
     tlsGap(state),
-    poolModeGap(state),
     failureDomainGap(state),
   ].filter((gap) => gap !== null);
 }
@@ -163,16 +155,6 @@ function tlsGap(state: ClusterState): ProductionGap | null {
         ? `guacamole hba change ${ruleNumber} hostssl all all all scram-sha-256`
         : `guacamole hba add hostnossl all,replication all all reject --at ${ruleNumber}`,
     note: "Clients without TLS are refused then.",
-  };
-}
-
-function poolModeGap(state: ClusterState): ProductionGap | null {
-  if (!lacksChosenMode(state)) return null;
-  return {
-    code: "pool-mode",
-    text: "No pool mode has been chosen, so the poolers use transaction pooling, which breaks some applications.",
-    command: "guacamole pooler set --mode session",
-    note: "That works with every driver. Choose --mode transaction if your applications are compatible with it.",
   };
 }
 

@@ -22,6 +22,7 @@ import { FEATURE_LEVEL } from "../../cluster/feature-level.ts";
 import { commonNameOf } from "../../cluster/identity/common-name.ts";
 import { trustedAuthorities } from "../../cluster/identity/trusted-authorities.ts";
 import type { Member, MemberAddresses } from "../../cluster/member.ts";
+import { DEFAULT_POOLER, withChosenMode } from "../../cluster/pooler/pooler-spec.ts";
 import { NEW_CLUSTER_SPEC } from "../../cluster/spec/spec.ts";
 import type { Endpoint, MemberConfig } from "../../config/config.ts";
 import { createAuthority, createKeyAndRequest, signMemberRequest } from "../../peer/certificates.ts";
@@ -75,7 +76,10 @@ export async function formCluster(
       kind: "form",
       clusterId,
       name: clusterName,
-      spec: NEW_CLUSTER_SPEC,
+      spec: {
+        ...NEW_CLUSTER_SPEC,
+        pooler: withChosenMode(DEFAULT_POOLER, config.firstPoolMode ?? DEFAULT_POOLER.mode),
+      },
       authority,
       member: memberFromConfig(config, memberId),
       token: {

@@ -6,7 +6,7 @@
  * reserve pool, which is used only while `reserve_pool_timeout` is not 0. So the supervisor opens and closes
  * the reserve pool with that setting.
  */
-import { type PoolerSpec, type PoolMode, roleModeOverridesOf } from "../../cluster/pooler/pooler-spec.ts";
+import { hasTransactionPooling, type PoolerSpec, type PoolMode } from "../../cluster/pooler/pooler-spec.ts";
 import type { BudgetShare } from "../../cluster/pooler/share-budget.ts";
 
 /** Values of PgBouncer's settings, by name. */
@@ -60,10 +60,16 @@ export function reservePoolSizeOf(mode: PoolMode): number {
  * limit a transaction pool.
  */
 export function poolSizeInFile(spec: PoolerSpec): number {
-  const hasTransactionPools = [spec.mode, ...roleModeOverridesOf(spec).map(([, mode]) => mode)].includes(
-    "transaction",
-  );
-  return hasTransactionPools ? spec.poolSize : Math.max(spec.poolSize, spec.maxClients);
+  return hasTransactionPooling(spec) ? spec.poolSize : Math.max(spec.poolSize, spec.maxClients);
+}
+
+/**
+ * Returns how many seconds a client may wait for a server connection. A transaction soon frees its connection,
+ * and its clients are held through long changes. A session may keep its connection for days, so a client that
+ * waits for one is told before the 30 s after which many applications give up without a cause.
+ */
+export function queryWaitTimeoutOf(spec: PoolerSpec): number {
+  return hasTransactionPooling(spec) ? 120 : 25;
 }
 
 /**

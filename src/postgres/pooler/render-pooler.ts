@@ -22,6 +22,7 @@ import { authQuery } from "./login-function.ts";
 import {
   normalTimeouts,
   poolSizeInFile,
+  queryWaitTimeoutOf,
   RESERVE_POOL_OPEN,
   reservePoolSizeOf,
   UNLIMITED,
@@ -323,6 +324,7 @@ function settingsOf({ host, spec, resets, patienceMs = 0 }: PoolerSettings) {
     max_user_connections: 0,
     ...RESERVE_POOL_OPEN,
     ...normalTimeouts(resets === true),
+    query_wait_timeout: queryWaitTimeoutOf(spec),
     // The supervisor has up to six sessions of its own.
     max_client_conn: spec.maxClients + 6,
     server_reset_query: resetQuery(keepsPreparedStatements(spec)),

@@ -13,6 +13,7 @@ import { releasedBinary } from "../../support/releases/released-binary.ts";
 import { LAST_RELEASE, type Release, whyNoHistory } from "../../support/releases/releases.ts";
 import {
   commandOf,
+  expectExportWithMode,
   finishUpgrade,
   moveMembers,
   postmastersOf,
@@ -100,7 +101,7 @@ describeLife(
       const [standby] = await life.standbys();
       if (standby === undefined) throw new Error("there are standbys");
       await finishUpgrade(life, installed, LAST_RELEASE, standby);
-      expect(await life.command("spec", "export")).toBe(exported);
+      expectExportWithMode(await life.command("spec", "export"), exported, "session");
       await life.expectNothingLost();
     });
   },

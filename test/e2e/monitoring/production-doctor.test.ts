@@ -66,16 +66,15 @@ describeLife(
   "what doctor misses for production, with pgBackRest",
   make,
   (part) => {
-    part("it says nothing before there is a cluster, and then all five", async (life) => {
+    part("it says nothing before there is a cluster, and then all four", async (life) => {
       expect(await findings(life)).toEqual([]);
       await life.bringUp("orders");
-      await untilLine(life, "pool-mode", true);
+      await untilLine(life, "tls", true);
       // Whether the buffers are named depends on the memory of this machine.
       expect((await findings(life)).flatMap(({ code }) => (code === "buffers" ? [] : code))).toEqual([
         "rehearsed-backup",
         "somebody-told",
         "tls",
-        "pool-mode",
         "failure-domains",
       ]);
     });
@@ -83,7 +82,7 @@ describeLife(
     if (machineFacts("/").memoryBytes >= 3 * 4 * 1024 ** 3)
       part("the command for buffers removes its line", (life) => mend(life, "buffers"));
 
-    for (const code of ["tls", "pool-mode", "failure-domains", "rehearsed-backup"])
+    for (const code of ["tls", "failure-domains", "rehearsed-backup"])
       part(`the command for ${code} removes its line`, (life) => mend(life, code));
 
     part("a rule of one's own without TLS has its command, too", async (life) => {

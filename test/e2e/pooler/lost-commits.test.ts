@@ -76,7 +76,7 @@ describeLife(
   () => makePooledCluster(),
   (part) => {
     part("a direct client, a reader, a typing error and an imitated line blame nobody", async (life) => {
-      await bringUpPooled(life, "pooled", null);
+      await bringUpPooled(life);
       const primary = await life.primary();
       await through(life, m2(life), "CREATE TABLE t (a int)");
       const { stdout: pid } = await through(life, m2(life), "SELECT pg_backend_pid()");

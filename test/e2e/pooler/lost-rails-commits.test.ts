@@ -41,7 +41,7 @@ describeLife(
   () => makePooledCluster(),
   (part) => {
     part("with its workaround, the commit is there", async (life) => {
-      await bringUpPooled(life, "pooled", null);
+      await bringUpPooled(life);
       await life.command("config", "set", "log_line_prefix=%m [%p] %q%u@%d ", "--yes");
       await through(life, life.cluster.member("m2"), "CREATE TABLE orders (id bigserial PRIMARY KEY)");
       expect(await commit(life, "prepared_statements=false")).toBe("1");

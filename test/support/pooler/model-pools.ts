@@ -4,12 +4,12 @@ import {
   type ConnectionCensus,
   otherPoolsOf,
 } from "../../../src/cluster/pooler/census.ts";
-import { DEFAULT_POOLER, type PoolerSpec } from "../../../src/cluster/pooler/pooler-spec.ts";
+import { type PoolerSpec, UNCHOSEN_POOLER } from "../../../src/cluster/pooler/pooler-spec.ts";
 import { type BudgetShare, shareBudget } from "../../../src/cluster/pooler/share-budget.ts";
 
 const TICKS_OF_SECOND = 100;
 const HOSTS = [0, 1, 2];
-const SPEC: PoolerSpec = { ...DEFAULT_POOLER, roles: { session: { mode: "session" } } };
+const SPEC: PoolerSpec = { ...UNCHOSEN_POOLER, roles: { session: { mode: "session" } } };
 
 export interface ModelPool {
   readonly host: number;

@@ -1,5 +1,6 @@
 /** A cluster with a real PgBouncer on each host. */
 import { join } from "node:path";
+import postgres from "postgres";
 import type { PoolMode } from "../../../src/cluster/pooler/pooler-spec.ts";
 import type { LocalCluster, LocalMember, MemberHost } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, makeCluster, newestPostgres } from "../cluster-life.ts";
@@ -55,6 +56,25 @@ export async function untilPooled(life: ClusterLife, members = life.cluster.memb
       );
       return (await Promise.all(answers)).map(({ stdout }) => stdout).join() === "f,t";
     });
+}
+
+/** PgBouncer renames prepared statements only in transaction pooling. */
+export async function modeSeen(
+  { host, poolerPort }: LocalMember,
+  user: string = APP.user,
+): Promise<PoolMode> {
+  const place = {
+    host: host.address,
+    port: poolerPort ?? 0,
+    ssl: "prefer",
+    max: 1,
+    fetch_types: false,
+  } as const;
+  const sql = postgres({ ...APP, ...place, user, prepare: true });
+  await sql`SELECT ${1}::int`;
+  const [row] = await sql`SELECT bool_or(name LIKE 'PGBOUNCER%') AS renamed FROM pg_prepared_statements`;
+  await sql.end();
+  return row?.["renamed"] === true ? "transaction" : "session";
 }
 
 /** From nothing to poolers that serve `APP`. @param mode null: nobody chooses one. */

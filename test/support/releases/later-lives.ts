@@ -269,7 +269,7 @@ function windowLife(): Life {
     .ann({
       kind: "change-spec",
       generation: generation(1),
-      spec: { ...DEFAULT_SPEC, maintenance, pooler: DEFAULT_POOLER },
+      spec: { ...DEFAULT_SPEC, maintenance, pooler: { ...DEFAULT_POOLER, mode: "transaction" } },
     })
     .leader(
       { kind: "note-window", generation: generation(2), pending: { sinceMs: 1 } },

@@ -175,7 +175,12 @@ function poolingLife(): Life {
     moves,
   });
   const chosen = { isChosen: true, reset: false, readFallback: "none", reserve: 5 } as const;
-  const pooler = { ...DEFAULT_POOLER, ...chosen, roles: { postgres: { admit: true } } } as const;
+  const pooler = {
+    ...DEFAULT_POOLER,
+    mode: "transaction",
+    ...chosen,
+    roles: { postgres: { admit: true } },
+  } as const;
   return serving()
     .leader(failed("app", false), failed("app", false), failed(null, true), failed("app", true))
     .ann(specAt(2, { ...DEFAULT_SPEC, pooler }))

@@ -126,6 +126,9 @@ function awaitedRulesLife(): Life {
 }
 
 function keptPreparedLife(): Life {
-  const spec = { ...DEFAULT_SPEC, pooler: { ...DEFAULT_POOLER, keepPrepared: true } } as const;
+  const spec = {
+    ...DEFAULT_SPEC,
+    pooler: { ...DEFAULT_POOLER, mode: "transaction", keepPrepared: true },
+  } as const;
   return new Life().leader(...SERVING).ann(specAt(1, spec), RAISE, specAt(1, spec), specAt(2, DEFAULT_SPEC));
 }

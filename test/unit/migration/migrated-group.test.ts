@@ -4,6 +4,7 @@ import { defined } from "../../../src/base/assert.ts";
 import type { MemberId } from "../../../src/base/ids.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
+import { DEFAULT_POOLER } from "../../../src/cluster/pooler/pooler-spec.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { eventually, Members } from "../consensus/members.ts";
 import { command, M1, M2, tokenCommand } from "../store/sample.ts";
@@ -97,6 +98,6 @@ test("a state of 20,000 roles reaches every member", async () => {
   }
   const group = await Promise.all(ALL.map((id) => members.start(setupOf(id))));
   await expectAgreement(group, "after");
-  expect(Bun.deepEquals(group[0]?.state.spec, spec)).toBe(true);
+  expect(Bun.deepEquals(group[0]?.state.spec, { ...spec, pooler: DEFAULT_POOLER })).toBe(true);
   await expectOneHash();
 });

@@ -7,9 +7,12 @@ import { mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { decryptState } from "../../../src/api/backup/encrypted-state.ts";
 import { defined } from "../../../src/base/assert.ts";
+import type { Generation } from "../../../src/base/ids.ts";
 import { ok } from "../../../src/base/result.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
 import { FEATURE_LEVEL, OLDER_RELEASE_REMEDY, OLDEST_LEVEL } from "../../../src/cluster/feature-level.ts";
+import { DEFAULT_POOLER, UNCHOSEN_POOLER } from "../../../src/cluster/pooler/pooler-spec.ts";
+import { verifiedVersionsOf } from "../../../src/cluster/spec/spec-history.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { checkMigration, migrate } from "../../../src/main/migrate-command.ts";
 import { readStateSnapshot } from "../../../src/recovery/lost-state.ts";
@@ -124,6 +127,22 @@ describe.each([...RELEASES])("what release $version has stored", (release) => {
   /** A cluster of the previous release stays at its level until its upgrade is finished. */
   const featureLevel = needsMigration ? FEATURE_LEVEL : OLDEST_LEVEL;
 
+  /** What the migration makes of a state of the previous release. Its poolers keep their mode, and get the reset. */
+  function migrated(state: ClusterState): ClusterState {
+    if (!needsMigration) return state;
+    const { pooledWithoutReset, spec, generation, ...rest } = state;
+    const pooler = spec.pooler ?? (hasPoolers(release) ? UNCHOSEN_POOLER : DEFAULT_POOLER);
+    const next = (generation + Number(spec.pooler === undefined)) as Generation;
+    return { ...rest, featureLevel, spec: { ...spec, pooler }, generation: next };
+  }
+
+  async function expectAgreedOn(recorded: ClusterState): Promise<void> {
+    const state = await agreedState();
+    const specHistory = state.specHistory?.filter(({ generation }) => generation <= recorded.generation);
+    expect<unknown>({ ...state, specHistory }).toEqual(migrated(recorded));
+    expect(verifiedVersionsOf(state).ok).toBe(true);
+  }
+
   if (IS_RECORDING) beforeAll(() => recordStoppedCluster(release));
   beforeEach(() => {
     members = new Members();
@@ -155,23 +174,23 @@ describe.each([...RELEASES])("what release $version has stored", (release) => {
       expect(readFileSync(defined(copy, "it was migrated")).equals(old)).toBe(true);
       expect(inspect("ahead")).toMatchObject({ hard, last, applied, floor: { index: applied }, flaws: [] });
 
-      const migrated = hashesOfFiles(dataDir);
+      const hashes = hashesOfFiles(dataDir);
       expect(await migrate({ dataDir })).toEqual(
         ok(expect.objectContaining({ hasState: true, migrated: null })),
       );
       expect(await checkMigration({ dataDir })).toEqual(
         ok(expect.objectContaining({ hasState: true, migrated: null })),
       );
-      expect(hashesOfFiles(dataDir)).toEqual(migrated);
+      expect(hashesOfFiles(dataDir)).toEqual(hashes);
     });
 
   test("with the longest log among the first to start, all members get its unapplied commands", async () => {
     await moveToThisMachine();
     await migrateAll(...STORES);
     await start("ahead", "behind");
-    expect(await agreedState()).toEqual({ ...outcomes.ahead, featureLevel });
+    await expectAgreedOn(outcomes.ahead);
     await start("even");
-    expect(await agreedState()).toEqual({ ...outcomes.ahead, featureLevel });
+    await expectAgreedOn(outcomes.ahead);
     await expectChangesAreAgreed();
   });
 
@@ -179,10 +198,10 @@ describe.each([...RELEASES])("what release $version has stored", (release) => {
     await moveToThisMachine();
     await migrateAll("even", "behind");
     await start("even", "behind");
-    expect(await agreedState()).toEqual({ ...outcomes.even, featureLevel });
+    await expectAgreedOn(outcomes.even);
     await migrateAll("ahead");
     await start("ahead");
-    expect(await agreedState()).toEqual({ ...outcomes.even, featureLevel });
+    await expectAgreedOn(outcomes.even);
     await expectChangesAreAgreed();
   });
 
@@ -191,7 +210,7 @@ describe.each([...RELEASES])("what release $version has stored", (release) => {
     await migrateAll("ahead");
     expect(await forceNewGroup({ dataDir: pathOf("ahead"), makePrimary: false })).toMatchObject({ ok: true });
     expect(stateIn("ahead")).not.toHaveProperty("migration");
-    expect(lastingPartsOf(stateIn("ahead"))).toEqual(lastingPartsOf(outcomes.ahead));
+    expect(lastingPartsOf(stateIn("ahead"))).toEqual(lastingPartsOf(migrated(outcomes.ahead)));
   });
 
   test("'recover restore' opens its state file", async () => {

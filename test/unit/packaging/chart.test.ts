@@ -5,7 +5,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parse, parseAllDocuments } from "yaml";
 import { CHART_SECRETS_DIRECTORY } from "../../../src/agent/kubernetes/chart-secret.ts";
-import { TRANSACTION_POOLING_CAVEATS } from "../../../src/cluster/pooler/mode-notices.ts";
 import { parseMemberConfig } from "../../../src/config/config.ts";
 import { readChartSpec } from "../../../src/host/members/read-plan.ts";
 import { buildChart } from "../../../src/packaging/make-archives.ts";
@@ -132,10 +131,6 @@ describe.skipIf(whyNoKubernetes() !== null)(`the chart (${whyNoKubernetes() ?? "
     expect(render({}, "1.orders").error).toContain("a letter first");
   });
 
-  test("says what transaction pooling breaks in the words of the command", () => {
-    expect(read("src/packaging/helm/guacamole/templates/NOTES.txt")).toContain(TRANSACTION_POOLING_CAVEATS);
-  });
-
   test("passes a spec that is text as it is", () => {
     const spec = "postgres:\n  parameters: { cluster: { jit: off } } # {{ x }}\n";
     expect(atob(render({ spec }).find("Secret").data["spec.yaml"])).toBe(spec);
@@ -232,7 +227,6 @@ describe.skipIf(whyNoKubernetes() !== null)(`the chart (${whyNoKubernetes() ?? "
           warnings: [],
           kubernetes: { apiAddress: "[fd00::1]:443" },
           pooler: {},
-          firstPoolMode: "session",
         },
       });
       expect(parseMemberConfig("", given, facts)).toEqual({

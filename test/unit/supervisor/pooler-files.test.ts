@@ -2,14 +2,14 @@ import { expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { DEFAULT_POOLER } from "../../../src/cluster/pooler/pooler-spec.ts";
+import { UNCHOSEN_POOLER } from "../../../src/cluster/pooler/pooler-spec.ts";
 import { PoolerFiles } from "../../../src/supervisor/pooler/pooler-files.ts";
 
 const SERVER = { member: "m1", host: "127.0.0.1", port: 5432 };
 const settingsWith = (password: string) =>
   ({
     host: { listen: { host: "127.0.0.1", port: 6432 } },
-    spec: DEFAULT_POOLER,
+    spec: UNCHOSEN_POOLER,
     primary: SERVER,
     standby: SERVER,
     access: {

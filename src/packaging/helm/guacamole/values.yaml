@@ -91,12 +91,9 @@ disruptionBudget:
 terminationGracePeriodSeconds: 180
 
 # The connection pooler: PgBouncer in each pod, behind the Service NAME-pooler. A pod is not ready if its pooler fails while another works.
+# It uses session pooling, unless spec.pooler chooses another mode: read docs/reference/pgbouncer.md first.
 pooler:
   enabled: false
-  # The initial pool mode. session works with every driver, but a switchover ends its sessions. transaction keeps clients
-  # connected, but PHP, Perl and Rails then lose commits: read docs/reference/pgbouncer.md first.
-  # Running poolers keep their mode; change it with spec.pooler.mode.
-  firstMode: session
 
 # A PodMonitor for the Prometheus Operator.
 monitoring:

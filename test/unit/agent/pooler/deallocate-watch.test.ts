@@ -21,7 +21,7 @@ import { ok } from "../../../../src/base/result.ts";
 import type { CallHost } from "../../../../src/cluster/host-calls.ts";
 import { budgetOf } from "../../../../src/cluster/pooler/budget.ts";
 import type { Backend } from "../../../../src/cluster/pooler/failed-deallocate.ts";
-import { DEFAULT_POOLER, type PoolerSpec } from "../../../../src/cluster/pooler/pooler-spec.ts";
+import { type PoolerSpec, UNCHOSEN_POOLER } from "../../../../src/cluster/pooler/pooler-spec.ts";
 import type { LogSettings } from "../../../../src/postgres/pooler/deallocate-log.ts";
 import { statePaths } from "../../../../src/supervisor/state-directory.ts";
 import type { CountingClock } from "../../../support/counting-clock.ts";
@@ -72,7 +72,7 @@ async function watching(pooler: Partial<PoolerSpec> = {}) {
   cluster.state = {
     ...cluster.state,
     members: members.map((each) => ({ ...each, hasPooler: true })),
-    spec: { ...spec, pooler: { ...DEFAULT_POOLER, ...pooler } },
+    spec: { ...spec, pooler: { ...UNCHOSEN_POOLER, ...pooler } },
   };
   const self = {
     ...cluster.watcher("m1"),
@@ -121,7 +121,7 @@ async function watching(pooler: Partial<PoolerSpec> = {}) {
 test("a pooled client's failure moves its role, and is a warning until it is confirmed", async () => {
   const { cluster, look, roles, warnings, restart } = await watching();
   cluster.report("m2", {
-    pooler: { state: "serving", address: "", clients: 0, waiting: 0, spec: DEFAULT_POOLER },
+    pooler: { state: "serving", address: "", clients: 0, waiting: 0, spec: UNCHOSEN_POOLER },
   });
   await look(linesOf(APP));
   expect(roles()).toEqual({ app: { mode: "session" } });
@@ -145,7 +145,7 @@ test("a server connection that is closed with its transaction is a warning witho
 
 test("a failure just before the choice of session pooling is a warning", async () => {
   const { cluster, look, warnings } = await watching();
-  const spec = { ...cluster.state.spec, pooler: { ...DEFAULT_POOLER, mode: "session" as const } };
+  const spec = { ...cluster.state.spec, pooler: { ...UNCHOSEN_POOLER, mode: "session" as const } };
   cluster.state = { ...cluster.state, spec };
   await look(linesOf(APP));
   expect(warnings()).toEqual([expect.stringContaining(FAILED_FOR_APP)]);

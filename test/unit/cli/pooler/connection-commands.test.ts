@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { err, ok } from "../../../../src/base/result.ts";
-import { DEFAULT_POOLER } from "../../../../src/cluster/pooler/pooler-spec.ts";
+import { UNCHOSEN_POOLER } from "../../../../src/cluster/pooler/pooler-spec.ts";
 import { regex, wording } from "../../../support/wording/wording.ts";
 import { applyCommands, M1, M2, M3 } from "../../api/fixture.ts";
 import { REPORT, setPooler } from "../../api/pooler/pooled.ts";
@@ -11,7 +11,7 @@ beforeEach(async () => {
   member = await startFakeMember();
   const { fake } = member;
   applyCommands(fake);
-  for (const id of [M1, M2]) setPooler(fake, id, { spec: DEFAULT_POOLER, standby: "m1" });
+  for (const id of [M1, M2]) setPooler(fake, id, { spec: UNCHOSEN_POOLER, standby: "m1" });
   fake.hosts["describe-pooler"] = () => ok(REPORT);
   fake.hosts["reconnect-pooler"] = () => ok({ ended: 4, left: 1 });
   fake.hosts["end-pooled-clients"] = () => ok({ ended: 0, left: 0 });
@@ -60,5 +60,5 @@ test("the two guards are stored only while they differ from the default, and say
   await run("pooler set --pool-size 5 --no-wait");
   expect(member.fake.state?.spec.pooler).toMatchObject({ reset: false, readFallback: "none" });
   await run("pooler set --pool-size 20 --reset yes --read-fallback primary --no-wait");
-  expect(member.fake.state?.spec.pooler).toBeUndefined();
+  expect(member.fake.state?.spec.pooler).toEqual(UNCHOSEN_POOLER);
 });

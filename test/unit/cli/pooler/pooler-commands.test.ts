@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { err, ok } from "../../../../src/base/result.ts";
 import { budgetOf } from "../../../../src/cluster/pooler/budget.ts";
-import { DEFAULT_POOLER, poolerOf } from "../../../../src/cluster/pooler/pooler-spec.ts";
+import { poolerOf, UNCHOSEN_POOLER } from "../../../../src/cluster/pooler/pooler-spec.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { verbatim, wording } from "../../../support/wording/wording.ts";
 import { applyCommands, M1, M2, M3, stateOf } from "../../api/fixture.ts";
@@ -16,7 +16,7 @@ beforeEach(async () => {
   member = await startFakeMember();
   const { fake } = member;
   applyCommands(fake);
-  for (const id of [M1, M2, M3]) setPooler(fake, id, { spec: DEFAULT_POOLER });
+  for (const id of [M1, M2, M3]) setPooler(fake, id, { spec: UNCHOSEN_POOLER });
   fake.hosts["describe-pooler"] = (id) => (id === M1 ? ok(REPORT) : err("it does not answer"));
 });
 afterEach(() => member.close());
@@ -25,7 +25,7 @@ const run = (line: string) => member.guacamole(line.split(" "));
 const stored = () => poolerOf(member.fake.state?.spec ?? {});
 
 test("show has the settings, each host and the pools that are known", async () => {
-  const pooler = { ...DEFAULT_POOLER, isChosen: true } as const;
+  const pooler = { ...UNCHOSEN_POOLER, isChosen: true } as const;
   member.fake.state = stateOf({ spec: { ...DEFAULT_SPEC, pooler } });
   setPooler(member.fake, M2, { state: "down", problem: "there is no program pgbouncer" });
   const { out } = await run("pooler show");
@@ -51,7 +51,7 @@ test("set changes what is given, and ends when the poolers have it", async () =>
   expect(stored()).toEqual({ mode: "session", poolSize: 7, maxClients: 1_000, pauseTimeoutMs: 5_000 });
   expect([code, out.includes(wording("not-seen"))]).toEqual([0, false]);
   await run("pooler set --mode transaction --pool-size 20 --pause-timeout 2s");
-  expect(member.fake.state?.spec.pooler).toEqual({ ...DEFAULT_POOLER, isChosen: true });
+  expect(member.fake.state?.spec.pooler).toEqual({ ...UNCHOSEN_POOLER, isChosen: true });
 });
 
 test("set fails with a pooler that keeps its old settings, and names one that is not heard", async () => {
@@ -89,7 +89,7 @@ test("the reserve can be set and taken back", async () => {
   await run("pooler set --pool-size 7 --no-wait");
   expect(stored()).toMatchObject({ reserve: 0, poolSize: 7 });
   await run("pooler set --reserve default --no-wait");
-  expect(stored()).toEqual({ ...DEFAULT_POOLER, poolSize: 7 });
+  expect(stored()).toEqual({ ...UNCHOSEN_POOLER, poolSize: 7 });
 });
 
 test.each([
@@ -131,7 +131,7 @@ test.each([
   ["jdbc", "prepareThreshold=0"],
   ["npgsql", "No Reset On Close"],
 ])("dsn --format %s has %s only where the role may have transaction pooling", async (format, cure) => {
-  const pooler = { ...DEFAULT_POOLER, mode: "session", roles: { web: { mode: "transaction" } } } as const;
+  const pooler = { ...UNCHOSEN_POOLER, mode: "session", roles: { web: { mode: "transaction" } } } as const;
   member.fake.state = stateOf({ spec: { ...DEFAULT_SPEC, pooler } });
   const hasCure = async (words: string) => {
     const { out, err } = await run(`dsn --format ${format} ${words}`);

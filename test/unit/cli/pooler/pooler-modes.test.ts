@@ -8,14 +8,15 @@ import { describeUnchosenMode } from "../../../../src/api/pooler/describe-modes.
 import type { PoolerDocument } from "../../../../src/api/pooler/pooler-documents.ts";
 import { defined } from "../../../../src/base/assert.ts";
 import { ok } from "../../../../src/base/result.ts";
+import { apply as applyCommand } from "../../../../src/cluster/apply.ts";
 import { TRANSACTION_POOLING_CAVEATS as BREAKS } from "../../../../src/cluster/pooler/mode-notices.ts";
 import {
-  DEFAULT_POOLER,
   isModeChosen,
   modeOf,
   type PoolerSpec,
   poolerOf,
   poolerSpecForSupervisor,
+  UNCHOSEN_POOLER,
 } from "../../../../src/cluster/pooler/pooler-spec.ts";
 import { resetsConnections } from "../../../../src/cluster/pooler/reset-default.ts";
 import type { DeclaredSpec } from "../../../../src/cluster/roles/declared.ts";
@@ -26,7 +27,7 @@ import { REPORT, setPooler } from "../../api/pooler/pooled.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 /** A pool size that was stored and exported without a choice of the mode. */
-const STORED: PoolerSpec = { ...DEFAULT_POOLER, poolSize: 30 };
+const STORED: PoolerSpec = { ...UNCHOSEN_POOLER, poolSize: 30 };
 const EXPORTED = "pooler: { mode: transaction, poolSize: 30, maxClients: 1000, pauseTimeout: 2s }";
 const CLIENTS_OF_APP = wording("clients-now", wording("clients-of-role", "7", "app"));
 
@@ -59,6 +60,11 @@ const isWarned = () => describeUnchosenMode(state()).length > 0;
 const run = (line: string) => member.guacamole(line.split(" "));
 const set = (words: string) => run(`pooler set --no-wait ${words}`);
 
+function finishUpgrade(): void {
+  const change = { kind: "raise-feature-level", level: 11 } as const;
+  member.fake.state = applyCommand(state(), { id: "finish", atMs: 1, by: "local", change }).state;
+}
+
 function apply(text: string, ...options: readonly string[]) {
   writeFileSync(join(directory, "spec.yaml"), text);
   return member.guacamole(["apply", "-f", join(directory, "spec.yaml"), ...options]);
@@ -83,26 +89,89 @@ test("no warning without poolers, or with a stored session", () => {
   expect(isWarned()).toBe(false);
 });
 
-test("poolers that are older than the reset get it from no choice or file that does not name it", async () => {
-  const upgraded = (pooler: PoolerSpec) => {
-    begin(pooler);
-    member.fake.state = { ...state(), pooledWithoutReset: true };
-  };
-  upgraded({ ...STORED, mode: "session" });
-  expect((await run("pooler show")).out).not.toContain("reset");
-  await apply(EXPORTED);
-  expect([stored().mode, resetsConnections(state())]).toEqual(["transaction", false]);
-  upgraded(STORED);
-  for (const command of ["status", "pooler show"])
-    expect((await run(command)).out.replace(/\s+/g, " ")).toContain("pooler set --reset yes");
-  expect((await run("spec export")).out).not.toContain("reset");
-  expect((await set("--mode transaction")).out).toContain(wording("no-reset-between-clients"));
-  await apply("pooler: { poolSize: 31 }");
-  expect([stored().poolSize, resetsConnections(state())]).toEqual([31, false]);
+test("poolers that are older than the reset get it with level 11, unless an operator has turned it off", async () => {
+  for (const [words, resets] of [
+    ["--pool-size 31", true],
+    ["--reset no", false],
+  ] as const) {
+    begin(STORED);
+    member.fake.state = { ...state(), featureLevel: 10, pooledWithoutReset: true };
+    await set(words);
+    expect(resetsConnections(state())).toBe(false);
+    expect((await run("pooler show")).out.replace(/\s+/g, " ")).toContain("pooler set --reset yes");
+    finishUpgrade();
+    expect([resetsConnections(state()), state().pooledWithoutReset]).toEqual([resets, undefined]);
+  }
   expect((await set("--reset yes")).err).toContain(wording("set-ends-with-its-transaction"));
-  await set("--pool-size 32");
-  expect((await run("spec export")).out).toContain("reset: true");
-  expect(resetsConnections(state())).toBe(true);
+  expect(stored()).toEqual(STORED);
+});
+
+const SESSION: PoolerSpec = { ...STORED, mode: "session" };
+const CHOSEN: PoolerSpec = { ...STORED, isChosen: true };
+
+test.each<[string, PoolerSpec | null, boolean, PoolerSpec]>([
+  ["no section, with poolers", null, true, UNCHOSEN_POOLER],
+  ["no section, without poolers", null, false, { ...UNCHOSEN_POOLER, mode: "session" }],
+  ["sizes, with poolers", STORED, true, STORED],
+  ["sizes, without poolers", STORED, false, SESSION],
+  ["a choice, without poolers", CHOSEN, false, CHOSEN],
+  ["session pooling, with poolers", SESSION, true, SESSION],
+])("level 11 stores a mode for %s", (_, before, hasPoolers, after) => {
+  begin(before);
+  member.fake.state = { ...state(), featureLevel: 10, ...(hasPoolers ? {} : { members: stateOf().members }) };
+  const { generation } = state();
+  expect(stored().mode).toBe(before?.mode ?? "transaction");
+  finishUpgrade();
+  expect(state().spec.pooler).toEqual(after);
+  expect<number>(state().generation).toBe(generation + (Bun.deepEquals(before, after) ? 0 : 1));
+  expect(isWarned()).toBe(!isModeChosen(after));
+});
+
+test.each(["pooler: null", "pooler: {}", "pooler: { poolSize: 20 }", "pooler: { roles: { web: {} } }"])(
+  "'%s' keeps all modes, and restores the sizes",
+  async (text) => {
+    const roles = { app: { mode: "session" }, web: { mode: "transaction" } } as const;
+    for (const before of [SESSION, CHOSEN, STORED]) {
+      begin({ ...before, roles });
+      await apply(text);
+      expect(state().spec.pooler).toEqual({ ...before, roles, poolSize: 20 });
+    }
+  },
+);
+
+test("an export of the previous release ends session pooling only with isModeChosen", async () => {
+  begin(SESSION);
+  for (const options of [["--dry-run"], []]) {
+    const { code, err } = await apply(EXPORTED, ...options);
+    expect([code === 0, err]).toEqual([false, expect.stringContaining("isModeChosen: true")]);
+  }
+  const sentBack = { mode: "transaction", isModeChosen: false, poolSize: 30 };
+  expect((await request(member.fake, "PATCH", "/v1/pooler", sentBack)).status).toBe(422);
+  expect(stored()).toEqual(SESSION);
+  expect((await apply(EXPORTED.replace("{", "{ isModeChosen: true,"))).out).toContain(BREAKS);
+  expect(stored()).toEqual(CHOSEN);
+  begin(SESSION);
+  await set("--mode transaction --pool-size 30 --max-clients 1000 --pause-timeout 2s");
+  expect(stored()).toEqual(CHOSEN);
+});
+
+test("a rollback returns to transaction pooling only if somebody had chosen it", async () => {
+  const rollBack = async (generation: number) => {
+    const answer = await request(member.fake, "POST", `/v1/spec/history/${generation}/rollback`);
+    return (await read<{ notices: string[] }>(answer)).notices.join();
+  };
+  begin(null);
+  await run("topology set --patience 30s");
+  const withoutSection = state().generation;
+  await set("--pool-size 30");
+  await set("--mode transaction");
+  await set("--mode session --pool-size 5");
+  expect(await rollBack(withoutSection)).toContain("pooler set --mode transaction");
+  expect(stored()).toEqual({ ...SESSION, poolSize: 20 });
+  await rollBack(withoutSection + 1);
+  expect(stored()).toEqual(SESSION);
+  await rollBack(withoutSection + 2);
+  expect(stored()).toEqual(CHOSEN);
 });
 
 test("keeping prepared statements names its price once", async () => {
@@ -135,9 +204,6 @@ test("sizes, exports and answers that are sent back choose nothing", async () =>
   for (const body of [settings, { ...settings, isModeChosen: undefined }])
     await request(member.fake, "PATCH", "/v1/pooler", { ...body, poolSize: 33 });
   expect(stored()).toEqual({ ...STORED, poolSize: 33 });
-  await set("--mode session");
-  expect((await apply(exported)).out).toContain(BREAKS);
-  expect(stored()).toEqual(STORED);
 });
 
 test("a file, a request and a command that name transaction choose it, and the choice lasts", async () => {
@@ -213,6 +279,7 @@ test("the logins of a rotated password have their role's mode", () => {
 
 test("a host's first mode changes neither poolers that run, nor a choice", () => {
   const fresh = stateOf();
+  expect(decideFirstMode(fresh)).toMatchObject({ change: { spec: { pooler: { mode: "session" } } } });
   expect(decideFirstMode(fresh, "transaction")).toMatchObject({
     change: { spec: { pooler: { isChosen: true } } },
   });

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { budgetOf, sessionsFit } from "../../../../src/cluster/pooler/budget.ts";
 import { otherPoolsOf } from "../../../../src/cluster/pooler/census.ts";
-import { DEFAULT_POOLER } from "../../../../src/cluster/pooler/pooler-spec.ts";
+import { UNCHOSEN_POOLER } from "../../../../src/cluster/pooler/pooler-spec.ts";
 import { type OwnPool, shareBudget } from "../../../../src/cluster/pooler/share-budget.ts";
 import { poolLimits, poolSizeForCancel } from "../../../../src/postgres/pooler/pool-limits.ts";
 import { type ModelPool, ModelPools } from "../../../support/pooler/model-pools.ts";
@@ -104,7 +104,7 @@ test("quiet pools of other hosts count with the connection that they keep, and n
   const others = otherPoolsOf(
     { maxConnections: 100, privileged: 3, connections: 60, pools },
     new Map(),
-    DEFAULT_POOLER,
+    UNCHOSEN_POOLER,
   );
   const own = [{ isSession: false, hasClients: true, held: 15, busy: 15, waiting: 5 }];
   expect(shareBudget({ available: BUDGET, poolers: 3, own, others }, 20).size).toBe(20);
@@ -126,7 +126,7 @@ test("this host's connections are not counted twice after its certificate was re
     otherPoolsOf(
       { maxConnections: 100, privileged: 3, connections: 50, pools },
       new Map([["app", own]]),
-      DEFAULT_POOLER,
+      UNCHOSEN_POOLER,
     );
   expect(others(12, counted(false, 10), counted(true, 2))).toEqual([]);
   expect(others(2, counted(true, 5))).toEqual([{ isSession: true, held: 3, growth: 0 }]);

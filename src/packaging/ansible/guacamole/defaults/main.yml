@@ -8,9 +8,6 @@ guacamole_postgres_major: ""
 guacamole_apt_source: ""
 # The keys and sections of guacamole.toml. The role adds init = "auto", the secret and the spec's path.
 guacamole_config: {}
-# The initial pool mode, if guacamole_config has a pooler section. Running poolers keep their mode.
-# session works with every driver. With transaction, PHP, Perl and Rails lose commits: read docs/reference/pgbouncer.md first.
-guacamole_pooler_first_mode: session
 # Required: the cluster secret, the same on every host and at least 20 characters long: openssl rand -hex 32
 guacamole_secret: ""
 # The spec (desired state), as a file on the control machine. Empty: none is applied.

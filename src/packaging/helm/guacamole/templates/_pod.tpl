@@ -48,9 +48,6 @@ priorityClassName: {{ quote . }}
 - { name: GUACAMOLE_POSTGRES_WAL_DISK, value: /var/lib/postgresql/wal }
 {{- end }}
 - { name: GUACAMOLE_POOLER_ENABLED, value: {{ quote .Values.pooler.enabled }} }
-{{- if .Values.pooler.enabled }}
-- { name: GUACAMOLE_POOLER_FIRST_MODE, value: {{ .Values.pooler.firstMode | default "session" }} }
-{{- end }}
 - name: GUACAMOLE_KUBERNETES_POD_IP
   valueFrom:
     fieldRef: { fieldPath: status.podIP }
