@@ -233,7 +233,7 @@ export const WARNINGS = {
   ),
   "commits-lost": critical(
     "A `DEALLOCATE` of PHP's PDO, Perl's DBD::Pg or Rails has failed under transaction pooling. If it was in a transaction, that was rolled back and reported as committed, which is data loss.",
-    "`guacamole status` names the role and the time, and says whether the role was moved to session pooling. If not, move it with the command shown there, or turn off the driver's prepared statements. Check the application's writes from that time, then run `guacamole confirm lost-commits`.",
+    "`guacamole status` names the role and the time. Move the role to session pooling with the command shown there, or turn off the driver's prepared statements. Check the application's writes from that time, then run `guacamole confirm lost-commits`.",
   ),
   "pooler-budget-used": warning(
     "Clients are waiting because the poolers have used up their connection budget. Transactions queue, and a new session waits up to two minutes for another to end.",

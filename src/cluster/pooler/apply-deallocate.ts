@@ -1,6 +1,6 @@
 /**
- * Records failed `DEALLOCATE` statements in the cluster state, and moves the affected role to session
- * pooling. `failed-deallocate.ts` explains why such a failure can lose commits.
+ * Records failed `DEALLOCATE` statements in the cluster state. `failed-deallocate.ts` explains why such a
+ * failure can lose commits.
  */
 import { type ApplyResult, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
@@ -21,8 +21,8 @@ export function failedDeallocates({ unconfirmed = [] }: ClusterState): readonly 
 }
 
 /**
- * Records a failure, or extends the role's record. The role is moved to session pooling only if nobody has
- * chosen its mode meanwhile.
+ * Records a failure, or extends the role's record. Only members of the previous release ask to move the role
+ * to session pooling, which happens unless somebody has chosen its mode meanwhile.
  */
 export function recordFailedDeallocate(
   state: ClusterState,

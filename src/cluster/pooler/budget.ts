@@ -56,15 +56,6 @@ export function budgetOf(
 }
 
 /**
- * Checks whether the budget can give each of `clients` clients a dedicated server connection.
- *
- * @param held the server connections that these clients share at present, and would give up.
- */
-export function sessionsFit(use: Pick<BudgetUse, "available" | "used">, clients: number, held = 0): boolean {
-  return Math.max(0, use.used - held) + clients <= use.available;
-}
-
-/**
  * Returns the count with the highest use among all poolers, with the waiting clients of all poolers added up.
  * Returns null if no pooler has counted.
  */

@@ -18,12 +18,9 @@ export interface FailedDeallocate {
   /** The failures happened between `sinceMs` and `untilMs`. */
   readonly sinceMs: number;
   readonly untilMs: number;
-  /**
-   * Set if the role had more clients than the budget could give sessions to. `room` is the number of sessions
-   * that would have fitted. If absent, the role never had too many clients.
-   */
+  /** Only earlier releases set this, if the role had too many clients to be moved to session pooling. */
   readonly excess?: { readonly clients: number; readonly room: number };
-  /** Set if guacamole has moved the role to session pooling. */
+  /** Set if a member of an earlier release has moved the role to session pooling. */
   readonly isMoved?: true;
 }
 
@@ -37,11 +34,6 @@ export interface LoggedFailure {
    * trusted only if the process is a pooler's session.
    */
   readonly mayBeForged: boolean;
-  /**
-   * True if the log shows that the transaction had no transaction id. At most a write to a foreign table or a
-   * notification was then rolled back.
-   */
-  readonly mayBeHarmless: boolean;
 }
 
 /** A session of PostgreSQL. */

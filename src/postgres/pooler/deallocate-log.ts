@@ -5,10 +5,8 @@
  * Clients choose much of the log's text. So a failure is accepted only if the log has both the error and its
  * statement, and a process id is taken only from the position at which PostgreSQL writes it.
  *
- * A failure with the transaction id 0 raises a warning, but moves no role to session pooling. Nothing had
- * been written locally, but a write through a foreign table has no transaction id. Without `%x` in
- * `log_line_prefix` the log does not show whether a transaction was open, because the `COMMIT` that ends an
- * aborted transaction logs nothing.
+ * A failure counts even with the transaction id 0, because a write through a foreign table has no transaction
+ * id.
  */
 import { parseJson } from "../../base/nesting.ts";
 import type { LogFormat } from "../../cluster/monitoring/server-messages.ts";
@@ -97,8 +95,6 @@ function linesBefore(log: string, start: number): readonly string[] {
 /** A parsed line of a log in the stderr format. */
 interface LogLine {
   readonly pid: number | null;
-  /** The transaction id, if the prefix has one. */
-  readonly xid: string | undefined;
   readonly text: string;
   /** The length of the line including its prefix. */
   readonly bytes: number;
@@ -147,7 +143,7 @@ function failureOfLines(
   const errorBytes = hasPidBeforeNames(prefix) ? error.bytes : Buffer.byteLength(error.text);
   const loginNameCount = countRoleAndDatabaseEscapes(prefix);
   if (errorBytes + line.bytes < loginNameCount * FORGED_BYTES_PER_NAME) return null;
-  return { pid: line.pid, statement, mayBeForged: loginNameCount > 0, mayBeHarmless: line.xid === "0" };
+  return { pid: line.pid, statement, mayBeForged: loginNameCount > 0 };
 }
 
 /** Matches the separator between a line's severity and its message. French messages use the second form. */
@@ -165,7 +161,7 @@ const ESCAPE_PATTERNS: Readonly<Record<string, string>> = {
   s: TIME,
   p: String.raw`(\d+)`,
   c: String.raw`[0-9a-f]+(\.[0-9a-f]+)`,
-  x: String.raw`(\d+)`,
+  x: String.raw`\d+`,
   i: "[A-Za-z ]*",
   b: "[a-z ]*",
   q: "",
@@ -186,20 +182,16 @@ function createLineParser(prefix: string): (line: string) => LogLine | null {
     return new RegExp(`^${source}${SEVERITY}$`);
   };
   // An application name can imitate the rest of the prefix. The shortest and the longest match of the name
-  // then give different fields, and such fields are not trusted.
+  // then give different process ids, and neither is trusted.
   const prefixPatterns = [prefixPatternWith(".{0,63}?"), prefixPatternWith(".{0,63}")];
-  const capturedEscapes = escapesOf(prefix).filter((name) => "pcx".includes(name));
   return (fullLine) => {
     const line = fullLine.slice(0, LINE_CHARS_MAX);
     for (const { index, 0: separator } of line.matchAll(SEVERITY_SEPARATORS).take(SEPARATORS_TRIED_MAX)) {
       const [shortest, longest] = prefixPatterns.map((pattern) => pattern.exec(line.slice(0, index)));
       if (shortest == null) continue;
       const text = line.slice(index + separator.length).replace(/^26000: /, "");
-      const fieldOf = (names: string) => {
-        const group = capturedEscapes.findIndex((name) => names.includes(name)) + 1;
-        return group > 0 && shortest[group] === longest?.[group] ? shortest[group] : undefined;
-      };
-      return { pid: pidOf(fieldOf("pc")), xid: fieldOf("x"), text, bytes: Buffer.byteLength(line) };
+      const pid = shortest[1] === longest?.[1] ? pidOf(shortest[1]) : null;
+      return { pid, text, bytes: Buffer.byteLength(line) };
     }
     return null;
   };
@@ -216,23 +208,23 @@ function pidOf(text: string | undefined): number | null {
 
 const QUOTED = '"(?:[^"]|"")+"';
 /**
- * Matches a CSV record with SQLSTATE 26000, and captures the process id, the transaction id and the query. A
+ * Matches a CSV record with SQLSTATE 26000, and captures the process id and the query. A
  * client's text cannot imitate such a record: quotes within a field are doubled, but the client's address is
  * enclosed in quotes that are not.
  */
 const CSV_FAILURE = new RegExp(
-  `^${TIME},${QUOTED},${QUOTED},(\\d+),"[^",]+",(?:[^,]*,){5}(\\d+),[^,]*,26000,${QUOTED},{6}"([^"]+)",`,
+  `^${TIME},${QUOTED},${QUOTED},(\\d+),"[^",]+",(?:[^,]*,){5}\\d+,[^,]*,26000,${QUOTED},{6}"([^"]+)",`,
 );
 
 function failureOfCsv(line: string): LoggedFailure | null {
-  const [, pid, xid, query] = CSV_FAILURE.exec(line.slice(0, LINE_CHARS_MAX)) ?? [];
-  return failureOfFields(Number(pid), Number(xid), query);
+  const [, pid, query] = CSV_FAILURE.exec(line.slice(0, LINE_CHARS_MAX)) ?? [];
+  return failureOfFields(Number(pid), query);
 }
 
 function failureOfJson(line: string): LoggedFailure | null {
   try {
-    const { pid, txid, statement } = parseJson(line) as Record<string, unknown>;
-    return failureOfFields(Number(pid), Number(txid), statement);
+    const { pid, statement } = parseJson(line) as Record<string, unknown>;
+    return failureOfFields(Number(pid), statement);
   } catch {
     // The line may be damaged: a full disk leaves half a line, and the next line is appended to it.
     return null;
@@ -243,9 +235,9 @@ function failureOfJson(line: string): LoggedFailure | null {
  * Returns a failure if the query is a driver's `DEALLOCATE`. The fields must come from an error with SQLSTATE
  * 26000, which means in any language that a prepared statement does not exist.
  */
-function failureOfFields(pid: number, xid: number, query: unknown): LoggedFailure | null {
+function failureOfFields(pid: number, query: unknown): LoggedFailure | null {
   const statement = DRIVER_DEALLOCATE.exec(String(query))?.[1];
-  return statement === undefined ? null : { pid, statement, mayBeForged: false, mayBeHarmless: xid === 0 };
+  return statement === undefined ? null : { pid, statement, mayBeForged: false };
 }
 
 function settingOf({ settings }: LogSettings, name: string): string {

@@ -1,4 +1,4 @@
-/** Real PHP loses commits through transaction pooling. guacamole says so, and moves its role. */
+/** Real PHP loses commits through transaction pooling. guacamole says so, and session pooling ends it. */
 import { expect } from "bun:test";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
 import { whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
@@ -9,7 +9,7 @@ import {
   makePooledCluster,
   through,
 } from "../../support/pooler/pooled-life.ts";
-import { regex, wording } from "../../support/wording/wording.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 function whyNoPhp(): string | null {
   if (Bun.which("php") === null) return "PHP is not installed";
@@ -54,7 +54,7 @@ async function warnings(life: ClusterLife): Promise<string> {
 const untilWarned = (life: ClusterLife, words: string) =>
   life.until(`the warning says: ${words}`, async () => (await warnings(life)).includes(words));
 
-/** A new role's pooled client fails, and its role is moved. The log up to there has then been read. */
+/** A new role's pooled client fails, and is warned of. The log up to there has then been read. */
 async function failAs(life: ClusterLife, user: string): Promise<void> {
   await life.sql(await life.primary(), `CREATE ROLE ${user} LOGIN PASSWORD '${APP.password}'`);
   await life.until(`${user} is warned of`, async () => {
@@ -96,18 +96,18 @@ describeLife(
       expect((await warnings(life)).split("\n")).toHaveLength(1);
     });
 
-    part("PHP's role is moved, and a client that was connected gets an error", async (life) => {
+    part("PHP's role is named; once it is moved, a client that was connected gets an error", async (life) => {
       const holder = php(life, HOLDS);
       const said = holder.stdout.getReader();
       await said.read();
       await commit(life);
-      await life.until("all poolers have moved the role", async () => {
+      await life.until("the role is warned of", async () => {
         // A renewal may close the connection before it is looked up. And with libpq 17, later releases of PHP free their statements without SQL.
         await php(life, FAILS).exited;
-        return regex`${wording("describe-deallocate-pooled-client-of-role", "app")} .* ${wording("session-pooling", wording("has-moved-role-to"), wording("which-ends-such-failures"))}`.test(
-          await warnings(life),
-        );
+        return (await warnings(life)).includes(`${wording("describe-deallocate-pooled-client-of-role", "app")} `);
       });
+      await life.command("pooler", "set", "--role", APP.user, "--mode", "session");
+      await untilWarned(life, wording("which-ends-such-failures"));
       holder.stdin.write("\n");
       await holder.stdin.end();
       expect(new TextDecoder().decode((await said.read()).value)).toBe("error");
@@ -125,29 +125,18 @@ describeLife(
     });
 
     part(
-      "it is seen under other prefixes, in CSV and in JSON, moves only for a transaction where the log shows that, and a log without errors is told of",
+      "it is seen under other prefixes, in CSV and in JSON, and a log without errors is told of",
       async (life) => {
         await configure(life, "log_line_prefix", "%t %a [%p]: %q%u@%d");
         await failAs(life, "prefixed");
-        await life.sql(await life.primary(), `CREATE ROLE harmless LOGIN PASSWORD '${APP.password}'`);
-        const failOutside = async () => {
-          const name = "pdo_stmt_00000001";
-          const { stderr } = await through(life, m2(life), `DEALLOCATE ${name}`, { user: "harmless" });
-          expect(stderr).toContain(name);
-        };
         await configure(life, "log_line_prefix", "%m [%p] %x %q%u@%d");
         await failAs(life, "numbered");
-        await failOutside();
-        await failAs(life, "later");
         await life.command("config", "set", "logging_collector=on", "--yes");
         await life.command("restart", "--pending-only", "--yes");
         for (const format of ["csvlog", "jsonlog"]) {
           await configure(life, "log_destination", format);
-          await failOutside();
           await failAs(life, format);
         }
-        const { roles } = JSON.parse(await life.command("pooler", "show", "--output", "json")).settings;
-        expect([roles.harmless, roles.jsonlog]).toEqual([undefined, { mode: "session" }]);
         await configure(life, "log_min_messages", "fatal");
         await life.until("it is said", async () =>
           JSON.stringify((await life.seenByAny())?.advice).includes("log_min_messages"),

@@ -1,4 +1,4 @@
-/** Real ActiveRecord loses a commit through transaction pooling. guacamole says so, and moves its role. */
+/** Real ActiveRecord loses a commit through transaction pooling. guacamole says so, and session pooling ends it. */
 import { expect } from "bun:test";
 import { join } from "node:path";
 import { INSTALLED, whyNoApplications } from "../../support/applications/install.ts";
@@ -48,13 +48,14 @@ describeLife(
     });
 
     part(
-      "without it, the lost commit is found under Debian's log prefix, and the next is kept",
+      "without it, the lost commit is found under Debian's log prefix, and session pooling keeps the next",
       async (life) => {
-        const untilMoved = () =>
-          life.until("all poolers have moved the role", async () =>
-            /DEALLOCATE a\d+ of .* app .* which ends such failures/.test(await warnings(life)),
+        const untilWarned = () =>
+          life.until("the role is warned of", async () =>
+            /DEALLOCATE a\d+ of .* app has failed/.test(await warnings(life)),
           );
-        expect(await commit(life, "prepared_statements=true", untilMoved)).toBe("0");
+        expect(await commit(life, "prepared_statements=true", untilWarned)).toBe("0");
+        await life.command("pooler", "set", "--role", APP.user, "--mode", "session");
         expect(await commit(life, "prepared_statements=true")).toBe("1");
       },
     );

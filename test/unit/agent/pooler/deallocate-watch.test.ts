@@ -1,4 +1,4 @@
-/** From lines in real files to the warning and the move, with the real rules of the cluster state. */
+/** From lines in real files to the warning, with the real rules of the cluster state. */
 
 import { afterAll, expect, test } from "bun:test";
 import {
@@ -17,9 +17,6 @@ import { LogFollower, READ_BYTES_MAX } from "../../../../src/agent/pooler/log-fo
 import { snapshotOf } from "../../../../src/agent/this-member.ts";
 import { describeLostCommits } from "../../../../src/api/pooler/describe-deallocate.ts";
 import type { Generation } from "../../../../src/base/ids.ts";
-import { ok } from "../../../../src/base/result.ts";
-import type { CallHost } from "../../../../src/cluster/host-calls.ts";
-import { budgetOf } from "../../../../src/cluster/pooler/budget.ts";
 import type { Backend } from "../../../../src/cluster/pooler/failed-deallocate.ts";
 import { type PoolerSpec, UNCHOSEN_POOLER } from "../../../../src/cluster/pooler/pooler-spec.ts";
 import type { LogSettings } from "../../../../src/postgres/pooler/deallocate-log.ts";
@@ -60,7 +57,6 @@ async function watching(pooler: Partial<PoolerSpec> = {}) {
   writeFileSync(file, `[9] LOG:  starting\n${linesOf(APP)}`);
   const given = {
     nowMs: Date.now(),
-    clients: 1,
     asked: 0,
     backends: BACKENDS,
     generationInForce: 1,
@@ -82,13 +78,6 @@ async function watching(pooler: Partial<PoolerSpec> = {}) {
         more: { spec: { generation: given.generationInForce as Generation, checksum: null } },
       }),
   };
-  const pool = () => ({
-    role: "app",
-    activeClients: given.clients,
-    waitingClients: 0,
-    activeServers: 1,
-    idleServers: 0,
-  });
   const start = () =>
     new DeallocateWatch({
       ...self,
@@ -98,7 +87,6 @@ async function watching(pooler: Partial<PoolerSpec> = {}) {
         given.asked += 1;
         return given.backends;
       },
-      ask: (async () => ok({ pools: [pool()] })) as unknown as CallHost,
     });
   let watch = start();
   const look = (text = "", afterMs = 1_000, path = file) => {
@@ -118,19 +106,20 @@ async function watching(pooler: Partial<PoolerSpec> = {}) {
   };
 }
 
-test("a pooled client's failure moves its role, and is a warning until it is confirmed", async () => {
+test("a pooled client's failure is a warning until it is confirmed", async () => {
   const { cluster, look, roles, warnings, restart } = await watching();
   cluster.report("m2", {
     pooler: { state: "serving", address: "", clients: 0, waiting: 0, spec: UNCHOSEN_POOLER },
   });
   await look(linesOf(APP));
-  expect(roles()).toEqual({ app: { mode: "session" } });
-  expect(cluster.events.map(({ name }) => name)).toEqual(["pooler.deallocate-failed", "spec.changed"]);
+  expect(roles()).toBeUndefined();
+  expect(cluster.events.map(({ name }) => name)).toEqual(["pooler.deallocate-failed"]);
   expect(warnings()).toEqual([expect.stringContaining(FAILED_FOR_APP)]);
+  const pooler = { ...UNCHOSEN_POOLER, roles: { app: { mode: "session" } } } as const;
+  cluster.state = { ...cluster.state, spec: { ...cluster.state.spec, pooler } };
   expect(warnings()).toEqual([expect.stringContaining(wording("they-can-go-on-through", "m2"))]);
   cluster.report("m2", {});
-  const [moved, ends] = [wording("has-moved-role-to"), wording("which-ends-such-failures")];
-  expect(warnings()).toEqual([expect.stringContaining(wording("session-pooling", moved, ends))]);
+  expect(warnings()).toEqual([expect.stringContaining(wording("which-ends-such-failures"))]);
   cluster.commit({ kind: "confirm", subjects: ["lost-commits"] });
   restart();
   await look("", 5_000);
@@ -164,37 +153,37 @@ test("a pooled client's mistyped statement is no lost commit", async () => {
 });
 
 test("where a refused login writes into the prefix, only a pooler's session counts", async () => {
-  const { cluster, given, look, roles } = await watching();
+  const { cluster, given, look, warnings } = await watching();
   const settings = [{ name: "log_line_prefix", setting: "[%p] %u " }];
   given.settings = async () => ({ settings }) as unknown as LogSettings;
   const named = (pid: number) => linesOf(pid).replaceAll("] ", "] app ");
   await look(named(GONE), 5_000);
   expect(cluster.entries).toBe(0);
   await look(named(APP));
-  expect(roles()).toEqual({ app: { mode: "session" } });
+  expect(warnings()).toEqual([expect.stringContaining(FAILED_FOR_APP)]);
 });
 
 test("lines wait until a busy server has told the prefix, and then name their role", async () => {
-  const { cluster, given, look, restart, roles } = await watching();
+  const { cluster, given, look, restart, warnings } = await watching();
   given.settings = () => Promise.reject(new Error("busy"));
   restart();
   await look(linesOf(APP), 100);
   expect(cluster.entries).toBe(0);
   given.settings = async () => SETTINGS;
   await look("", 5_000);
-  expect(roles()).toEqual({ app: { mode: "session" } });
+  expect(warnings()).toEqual([expect.stringContaining(FAILED_FOR_APP)]);
 });
 
 test.each<[string, Partial<PoolerSpec>, number, string]>([
-  ["the cluster's mode is chosen", { isChosen: true }, APP, wording("transaction-pooling-was-chosen")],
+  ["the cluster has the mode", { isChosen: true }, APP, "--role=app --mode session"],
   [
-    "its own is",
+    "the role has the mode",
     { mode: "session", roles: { app: { mode: "transaction" } } },
     APP,
     "--role=app --mode session",
   ],
-  ["its name is odd", {}, ODD, "'guacamole pooler set --mode session'"],
-])("a role stays where %s", async (_, pooler, pid, words) => {
+  ["the role's name is odd", {}, ODD, "'guacamole pooler set --mode session'"],
+])("the warning has the remedy where %s", async (_, pooler, pid, words) => {
   const { look, roles, warnings } = await watching(pooler);
   await look(linesOf(pid));
   expect(roles()).toEqual(pooler.roles);
@@ -202,21 +191,10 @@ test.each<[string, Partial<PoolerSpec>, number, string]>([
   expect(warnings()[0]).toContain("PGSQL_ATTR_DISABLE_PREPARES");
 });
 
-test("a role with too many clients stays, also in a quiet moment, and its failures cost few entries", async () => {
-  const { cluster, given, look, roles, warnings } = await watching();
-  const budget = {
-    ...budgetOf({ maxConnections: 100, privileged: 3 }, 3),
-    available: 78,
-    used: 0,
-    waiting: 0,
-  };
-  cluster.report("m2", { pooler: { state: "serving", address: "", clients: 40, waiting: 0, budget } });
-  given.clients = 40;
-  await look(linesOf(APP));
-  given.clients = 1;
-  for (let second = 0; second < 25; second += 1) await look(linesOf(APP));
-  expect([roles(), cluster.entries, cluster.events.length]).toEqual([undefined, 3, 1]);
-  expect(warnings()).toEqual([expect.stringContaining(wording("its-clients-do-not-fit", "120"))]);
+test("a role that keeps failing costs few entries", async () => {
+  const { cluster, look } = await watching();
+  for (let second = 0; second < 26; second += 1) await look(linesOf(APP));
+  expect([cluster.entries, cluster.events.length]).toEqual([3, 1]);
 });
 
 test("a former primary reads the rest of its log when it is back, and blames no later session", async () => {

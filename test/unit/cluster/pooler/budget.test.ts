@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { budgetOf, sessionsFit } from "../../../../src/cluster/pooler/budget.ts";
+import { budgetOf } from "../../../../src/cluster/pooler/budget.ts";
 import { otherPoolsOf } from "../../../../src/cluster/pooler/census.ts";
 import { UNCHOSEN_POOLER } from "../../../../src/cluster/pooler/pooler-spec.ts";
 import { type OwnPool, shareBudget } from "../../../../src/cluster/pooler/share-budget.ts";
@@ -23,11 +23,6 @@ test.each([
     expect(budgetOf({ maxConnections, privileged }, 3, reserve).connections).toBe(left);
   },
 );
-
-test("sessions fit in place of the connections that they share now", () => {
-  const use = { available: 78, used: 40 };
-  expect([sessionsFit(use, 38), sessionsFit(use, 39), sessionsFit(use, 58, 20)]).toEqual([true, false, true]);
-});
 
 test("one host can have the whole budget for sessions, and no more", () => {
   const model = new ModelPools();

@@ -56,13 +56,8 @@ test.each([
   expect(failuresIn(failed(head, "a1"), "stderr", prefix)).toMatchObject([{ pid: 77, statement: "a1" }]);
 });
 
-test("where the prefix has the transaction id, a failure without one may be harmless", () => {
-  expect(failuresIn(failed(`${TIME} 812 [77] `), "stderr", "%m %x [%p] ")).toMatchObject([
-    { mayBeHarmless: false },
-  ]);
-  expect(failuresIn(failed(`${TIME} 0 [77] `), "stderr", "%m %x [%p] ")).toMatchObject([
-    { mayBeHarmless: true },
-  ]);
+test.each([812, 0])("a failure counts where the prefix has the transaction id %d", (xid) => {
+  expect(failuresIn(failed(`${TIME} ${xid} [77] `), "stderr", "%m %x [%p] ")).toMatchObject([{ pid: 77 }]);
 });
 
 test.each([
@@ -132,16 +127,14 @@ test("CSV and JSON count by their fields, and a record within a field does not",
   expect(failuresIn(csv, "csvlog", USUAL)).toMatchObject(FOUND);
   expect(failuresIn(csvOf(5, "42601", `\n${csv}`, `\n${csv}`), "csvlog", USUAL)).toEqual([]);
   expect(failuresIn(csvOf(77, "26000", PDO, `EXECUTE ${PDO}`), "csvlog", USUAL)).toEqual([]);
-  expect(failuresIn(csvOf(77, "26000", PDO, statement, 0), "csvlog", USUAL)).toMatchObject([
-    { mayBeHarmless: true },
-  ]);
+  expect(failuresIn(csvOf(77, "26000", PDO, statement, 0), "csvlog", USUAL)).toMatchObject(FOUND);
   const jsonOf = (pid: number, txid: number) => JSON.stringify({ pid, txid, state_code: "26000", statement });
   const json = jsonOf(77, 812);
   const quoting = JSON.stringify({ pid: 5, state_code: "42601", statement: `\n${json}\n` });
   const log = `${json.slice(0, 45)}\n${json}\n${quoting}\n${jsonOf(6, 0)}\n`;
   expect(failuresIn(log, "jsonlog", USUAL)).toMatchObject([
-    { pid: 77, mayBeHarmless: false },
-    { pid: 6, mayBeHarmless: true },
+    { pid: 77 },
+    { pid: 6 },
   ]);
 });
 
