@@ -51,7 +51,7 @@ import { say, testedPostgres, wholeNumber } from "./program.ts";
 import { minuteOf, publishTables, versionOf } from "./publish.ts";
 import type { Stage } from "./stage.ts";
 
-const LOAD_PARTS = ["throughput", "pooler", "recovery", "cache"] as const;
+const LOAD_PARTS = ["throughput", "pooler", "transaction-pooler", "recovery", "cache"] as const;
 type Part =
   ConsensusPart | (typeof LOAD_PARTS)[number] | "idle" | "hosts" | "major" | "archive" | "tenfold" | "leak";
 
@@ -67,7 +67,8 @@ ${DURATIONS.map(([part, quick, full]) => `    ${part.padEnd(20)} ${quick}; --ful
   hosts                  what up to 300 application hosts with HAProxy cost, and how soon they hear of a failover, compared with 0.8.0 (as root): 10 min
   load                   pgbench (as root)
     throughput           compared with the same servers without a manager: 4 min; --full: 10 min
-    pooler               through the connection pooler, compared with a plain PgBouncer: 6 min; --full: 16 min
+    pooler               through the default pooler, compared with a plain PgBouncer in session mode: 4 min; --full: 9 min
+    transaction-pooler   the same with transaction pooling, and the options of its reset: 6 min; --full: 16 min
     recovery             throughput after a crash and a switchover, compared with Patroni: 9 min; --full: 15 min
     cache                the same with skewed reads of more data than a host has memory: 10 min; --full: 16 min
   major                  downtime of a major upgrade, compared with a bare pg_upgrade --link: 6 min; --full: 10 min
@@ -75,7 +76,7 @@ ${DURATIONS.map(([part, quick, full]) => `    ${part.padEnd(20)} ${quick}; --ful
   tenfold                what each job costs at a usual size and at ten times that: 13 min; keeps ${KEPT_FIXTURES}
   leak                   memory at rest during a million health checks and 50,000 scrapes: 10 min; only if named
 
-Without a name: everything else, quickly (about 65 min; --full: about 105 min).
+Without a name: everything else, quickly (about 70 min; --full: about 115 min).
 
   --full                 more rounds, more kills, longer loads
   --rounds N             of each load, of each upgrade, and of each failure under pgbench; hosts: of each kind of failover (20)
@@ -157,7 +158,12 @@ async function main(parts: ReadonlySet<Part>): Promise<void> {
     if (parts.has("hosts")) results["hosts"] = await runHosts();
     if (parts.has("throughput"))
       results["throughput"] = await runThroughput("throughput", measureThroughput, 6);
-    if (parts.has("pooler")) results["pooler"] = await runThroughput("pooler", measurePooler, 3);
+    for (const [part, mode] of [
+      ["pooler", "session"],
+      ["transaction-pooler", "transaction"],
+    ] as const)
+      if (parts.has(part))
+        results[part] = await runThroughput(part, (...args) => measurePooler(mode, ...args), 3);
     if (parts.has("recovery")) results["recovery"] = await runRecovery();
     if (parts.has("cache")) results["cache"] = await runCache(setUps);
     if (parts.has("major")) results["major"] = await runMajor();

@@ -81,6 +81,14 @@ const FIGURES: readonly Figure[] = [
     },
     ...{ peers: ["plain PgBouncer"], peerTitle: "plain PgBouncer", isMoreBetter: true },
   },
+  {
+    ...{
+      title: "the same with transaction pooling",
+      part: "transaction-pooler",
+      row: "`select-only`: transactions",
+    },
+    ...{ peers: ["plain PgBouncer"], peerTitle: "plain PgBouncer", isMoreBetter: true },
+  },
   atRest("CPU of an idle host, as a share of one core", "CPU of both"),
   atRest("memory of the manager on an idle host", "memory of the manager"),
   atRest("disk writes of an idle host, per day", "disk writes of both"),

@@ -2,7 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { DEFAULT_POOLER } from "../../../src/cluster/pooler/pooler-spec.ts";
+import { DEFAULT_POOLER, type PoolMode } from "../../../src/cluster/pooler/pooler-spec.ts";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { reachablePgBouncer } from "../../../src/demo/reachable.ts";
 import { findPgBouncer } from "../../../src/postgres/pooler/pgbouncer.ts";
@@ -51,7 +51,7 @@ export async function measureThroughput(stage: Stage, effort: LoadEffort): Promi
 }
 
 /** Clients connect to the PgBouncer on the primary's host. @throws if there is no PgBouncer. */
-export async function measurePooler(stage: Stage, effort: LoadEffort): Promise<Throughputs> {
+export async function measurePooler(mode: PoolMode, stage: Stage, effort: LoadEffort): Promise<Throughputs> {
   const found = await findPgBouncer(
     existsSync(pgBouncerProgram()) ? pgBouncerProgram() : null,
     process.env["PATH"] ?? "",
@@ -61,7 +61,7 @@ export async function measurePooler(stage: Stage, effort: LoadEffort): Promise<T
   const rival = new GuacamoleServers({ ...stage.ours, parameters: PARAMETERS, pgbouncer });
   const ours = new Loaded(rival, stage);
   const { plain, tls } = await fillBeside(ours, stage, effort);
-  const plainPooler = startPlainPooler(plain, await plain.settle(), pgbouncer, tls);
+  const plainPooler = startPlainPooler(plain, await plain.settle(), pgbouncer, tls, mode);
   const ready = async (pooler: RivalServer, { password }: Loaded, reset: boolean) => {
     await until(
       stage.common.clock,
@@ -70,18 +70,21 @@ export async function measurePooler(stage: Stage, effort: LoadEffort): Promise<T
     );
     return pooler;
   };
+  if (mode === "session") await rival.useDefaultPoolMode();
   const own = (title: string, reset: boolean, keepPrepared = false): SetUp => ({
     title,
     cluster: ours,
     async entrance(primary) {
       await rival.setPoolerReset(reset, keepPrepared);
-      return ready(rival.poolers.find(({ name }) => name === primary.name) ?? primary, ours, reset);
+      const pooler = rival.poolers.find(({ name }) => name === primary.name) ?? primary;
+      return ready(pooler, ours, reset && mode === "transaction");
     },
   });
   const setUps = [
     own("guacamole's pooler", true),
-    own("with `--keep-prepared yes`", true, true),
-    own("with `--reset no`", false),
+    ...(mode === "session"
+      ? []
+      : [own("with `--keep-prepared yes`", true, true), own("with `--reset no`", false)]),
     {
       title: "plain PgBouncer, no manager",
       cluster: plain,
@@ -209,6 +212,7 @@ function startPlainPooler(
   primary: RivalServer,
   pgbouncer: string,
   tls: ReturnType<typeof secured>,
+  mode: PoolMode,
 ): RivalServer {
   const host = hosts.host(servers.indexOf(primary));
   const [users, file] = [join(host.directory, "users.txt"), join(host.directory, "pgbouncer.ini")];
@@ -227,7 +231,7 @@ client_tls_sslmode = require
 client_tls_key_file = ${tls.ssl_key_file}
 client_tls_cert_file = ${tls.ssl_cert_file}
 server_tls_sslmode = require
-pool_mode = transaction
+pool_mode = ${mode}
 default_pool_size = ${DEFAULT_POOLER.poolSize}
 max_client_conn = ${DEFAULT_POOLER.maxClients}
 `,

@@ -5,6 +5,7 @@ import { dirname, join } from "node:path";
 import type { OperationDocument } from "../../../../src/api/http/operation-document.ts";
 import type { ConsumerDocument } from "../../../../src/api/replication/logical-documents.ts";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
+import { DEFAULT_POOLER } from "../../../../src/cluster/pooler/pooler-spec.ts";
 import { DEFAULT_FAILOVER } from "../../../../src/cluster/spec/spec.ts";
 import { LocalCluster } from "../../../../src/demo/local-cluster.ts";
 import { versionOf } from "../../publish.ts";
@@ -162,6 +163,11 @@ export class GuacamoleServers implements Rival {
   /** Where clients reach each host's pooler. */
   get poolers(): readonly RivalServer[] {
     return this.servers.map((server, index) => ({ ...server, port: this.#member(index).poolerPort ?? 0 }));
+  }
+
+  /** Returns the poolers to the mode of a new cluster. */
+  async useDefaultPoolMode(): Promise<void> {
+    await this.#member(0).api.patch("/v1/pooler", { mode: DEFAULT_POOLER.mode });
   }
 
   /** Whether the poolers are to reset a server connection after each transaction. */
