@@ -1,9 +1,8 @@
 /** Describes the poolers' connection budget for the API. */
 import { type BudgetUse, budgetUseOf } from "../../cluster/pooler/budget.ts";
 import type { Pool } from "../../cluster/pooler/pooler.ts";
-import { modeOf, type PoolerSpec, poolerOf } from "../../cluster/pooler/pooler-spec.ts";
+import { modeOf, type PoolerSpec, poolerOf, queryWaitTimeoutOf } from "../../cluster/pooler/pooler-spec.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
-import { queryWaitTimeoutOf } from "../../postgres/pooler/pool-limits.ts";
 import type { Warning } from "../status/warning.ts";
 
 const BUDGET_REMEDY =

@@ -244,7 +244,7 @@ export const WARNINGS = {
     "`guacamole pooler show` shows the cause. On that host, `guacamole doctor` checks the program and the port, and PgBouncer's log is `$PGDATA.guacamole/pooler.log`. guacamole retries automatically.",
   ),
   "pooler-mode-unchosen": warning(
-    "No pool mode has been chosen, so the poolers use transaction pooling. PHP, Perl and Rails can then report transactions as committed that were rolled back.",
+    "No pool mode has been chosen, so the poolers keep the transaction pooling of an earlier release. PHP, Perl and Rails can then report transactions as committed that were rolled back.",
     "`guacamole pooler set --mode session` works with every driver, but a switchover then ends the sessions. `guacamole status` lists what transaction pooling breaks, with the workarounds. If your applications are compatible, choose `--mode transaction`, for all roles or with `--role` for one.",
   ),
   "pooler-host-refused": warning(

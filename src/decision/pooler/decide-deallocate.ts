@@ -1,11 +1,7 @@
 /** Decides which roles may have lost commits through a failed `DEALLOCATE`. */
 
 import { failedDeallocates } from "../../cluster/pooler/apply-deallocate.ts";
-import {
-  type Backend,
-  type FailedDeallocate,
-  type LoggedFailure,
-} from "../../cluster/pooler/failed-deallocate.ts";
+import type { Backend, FailedDeallocate, LoggedFailure } from "../../cluster/pooler/failed-deallocate.ts";
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
 import {
   hasTransactionPooling,

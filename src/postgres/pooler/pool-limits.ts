@@ -64,15 +64,6 @@ export function poolSizeInFile(spec: PoolerSpec): number {
 }
 
 /**
- * Returns how many seconds a client may wait for a server connection. A transaction soon frees its connection,
- * and its clients are held through long changes. A session may keep its connection for days, so a client that
- * waits for one is told before the 30 s after which many applications give up without a cause.
- */
-export function queryWaitTimeoutOf(spec: PoolerSpec): number {
-  return hasTransactionPooling(spec) ? 120 : 25;
-}
-
-/**
  * Returns the pool size at which a pool with `servers` connections opens one more for a cancel request.
  * PgBouncer does that only while the pool has fewer connections than twice its size. Until then the request
  * keeps the pool's waiting clients from getting a connection.

@@ -16,13 +16,12 @@ import {
   READ_SUFFIX,
 } from "../../cluster/pooler/pooler.ts";
 import { POOLER_DATABASE, POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
-import { keepsPreparedStatements } from "../../cluster/pooler/pooler-spec.ts";
+import { keepsPreparedStatements, queryWaitTimeoutOf } from "../../cluster/pooler/pooler-spec.ts";
 import { hostFields } from "../conninfo.ts";
 import { authQuery } from "./login-function.ts";
 import {
   normalTimeouts,
   poolSizeInFile,
-  queryWaitTimeoutOf,
   RESERVE_POOL_OPEN,
   reservePoolSizeOf,
   UNLIMITED,

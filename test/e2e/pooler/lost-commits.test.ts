@@ -104,7 +104,9 @@ describeLife(
       await life.until("the role is warned of", async () => {
         // A renewal may close the connection before it is looked up. And with libpq 17, later releases of PHP free their statements without SQL.
         await php(life, FAILS).exited;
-        return (await warnings(life)).includes(`${wording("describe-deallocate-pooled-client-of-role", "app")} `);
+        return (await warnings(life)).includes(
+          `${wording("describe-deallocate-pooled-client-of-role", "app")} `,
+        );
       });
       await life.command("pooler", "set", "--role", APP.user, "--mode", "session");
       await untilWarned(life, wording("which-ends-such-failures"));

@@ -132,10 +132,7 @@ test("CSV and JSON count by their fields, and a record within a field does not",
   const json = jsonOf(77, 812);
   const quoting = JSON.stringify({ pid: 5, state_code: "42601", statement: `\n${json}\n` });
   const log = `${json.slice(0, 45)}\n${json}\n${quoting}\n${jsonOf(6, 0)}\n`;
-  expect(failuresIn(log, "jsonlog", USUAL)).toMatchObject([
-    { pid: 77 },
-    { pid: 6 },
-  ]);
+  expect(failuresIn(log, "jsonlog", USUAL)).toMatchObject([{ pid: 77 }, { pid: 6 }]);
 });
 
 const DEFAULTS = {
