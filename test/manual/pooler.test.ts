@@ -70,7 +70,6 @@ describeManual(import.meta.path, {}, (part) => {
     await succeed(m1, "guacamole role set app --login && guacamole database set orders --owner app");
     await succeed(m1, `echo ${LOGIN.password} | guacamole role password app`);
     await story.sql(m1, "SET ROLE app; CREATE TABLE pooled (id bigserial PRIMARY KEY, note text)", "orders");
-    await page.run("mode", m1);
     for (const host of story.hosts) {
       cpSync(dirname(pgBouncerProgram()), join(host.root, "opt/pgbouncer"), { recursive: true });
       symlinkSync("/opt/pgbouncer/pgbouncer", join(host.root, "usr/sbin/pgbouncer"));
