@@ -21,6 +21,7 @@ import {
   statusOf,
 } from "../../decision/cluster-snapshot.ts";
 import { isUnreadyForPooler } from "../../decision/kubernetes/pooler-readiness.ts";
+import { type MissedWal, updateMissedWal } from "../../decision/replication/missed-wal.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { tryReadSnapshot } from "../http/read-snapshot.ts";
 
@@ -35,6 +36,7 @@ export class HealthObserver {
   readonly #ports: ApiPorts;
   #primaryLsn: Lsn | null = null;
   #lastAnswer: LastAnswer | null = null;
+  #missedWal: MissedWal | null = null;
 
   constructor(ports: ApiPorts) {
     this.#ports = ports;
@@ -53,6 +55,7 @@ export class HealthObserver {
     this.#lastAnswer = selfStatus && updateLastAnswer(this.#lastAnswer, selfStatus, state, nowMs);
     const self = selfStatus && { memberId: selfId, ...statusForHealthChecks(selfStatus, this.#lastAnswer) };
     const unmanagedServer = self?.postgres.kind === "foreign" ? self.postgres.existing : undefined;
+    this.#missedWal = updateMissedWal(this.#missedWal, snapshot, self?.postgres);
     return {
       selfId,
       self:
@@ -64,6 +67,8 @@ export class HealthObserver {
       isPrimarySeen: newestLsn !== null,
       diskMs: failureTimeoutsOf(state.spec).diskMs,
       hostMs: failureTimeoutsOf(state.spec).hostMs,
+      ...(this.#missedWal?.isStale === true ? { isStale: true } : {}),
+      ...(this.#missedWal?.isLagUnknown === true ? { isLagUnknown: true } : {}),
       ...(state.following?.headId === selfId && state.following.ending === null ? { isHead: true } : {}),
       ...(selfStatus?.reason === "cut-off" || this.#ports.isStranded?.() === true ? { isCutOff: true } : {}),
       ...(this.#ports.isIsolated?.() === true ? { isIsolated: true } : {}),

@@ -218,7 +218,7 @@ function heldCheck(path: string, request: HaproxyRequest): string {
 }
 
 function heldPath(path: string, request: HaproxyRequest): string {
-  return `${path}?hold_ms=${answerMsOf(request) - HOLD_MARGIN_MS}`;
+  return `${path}${path.includes("?") ? "&" : "?"}hold_ms=${answerMsOf(request) - HOLD_MARGIN_MS}`;
 }
 
 /** Returns the lines of one request of a check that has several. */
@@ -242,22 +242,36 @@ ${ownHost}  balance source
   hash-type consistent`;
 }
 
+/**
+ * A standby that receives nothing cannot tell a partition from the loss of all other hosts. So it is the last
+ * choice, after the primary, and keeps its readers only until another standby is current.
+ */
 function readSections(prefix: string, request: HaproxyRequest): string {
+  const { members } = request;
   const intervalMs = patientMsOf(request.heartbeatTimeoutMs / FAILURES_MAX);
   const server = serverWriter(prefix, request);
-  return `# These checks find the standbys. A member that fails them loses its readers.
+  const apiServers = lines(members, ({ name, apiAddress }) => server(name, apiAddress));
+  const timing = `inter ${intervalMs}ms fastinter 100ms`;
+  return `# These checks find the standbys that are current. A member that fails them loses its readers.
 backend ${prefix}_standbys
-${heldCheck("/replica", request)}
-  default-server ${WITH_TLS} inter ${intervalMs}ms fastinter 100ms downinter 1s fall ${FAILURES_MAX}
-${lines(request.members, ({ name, apiAddress }) => server(name, apiAddress))}
+${heldCheck("/replica?stale=refuse", request)}
+  default-server ${WITH_TLS} ${timing} downinter 1s fall ${FAILURES_MAX}
+${apiServers}
+# These checks also pass on a standby that receives nothing. It gets readers only if no other server can.
+backend ${prefix}_survivors
+  option httpchk OPTIONS /replica
+  default-server ${WITH_TLS} ${timing} downinter ${intervalMs}ms fall ${FAILURES_MAX}
+${apiServers}
 listen ${prefix}_read
   bind ${bindAddress(request, request.readPort)}
 ${balanceByHost(request)}
-  acl no_standby nbsrv(${prefix}_read) eq 0
-${routesToPrimary(prefix, request.members, "no_standby ")}\
+  acl no_standby nbsrv(${prefix}_standbys) eq 0
+${routesToPrimary(prefix, members, "no_standby ")}\
   option redispatch 1
+  option allbackups
   default-server on-marked-down shutdown-sessions
-${lines(request.members, ({ name, postgresAddress }) => `${server(name, postgresAddress)} track ${prefix}_standbys/${name}`)}
+${lines(members, ({ name, postgresAddress }) => `${server(name, postgresAddress)} track ${prefix}_standbys/${name} on-marked-up shutdown-backup-sessions`)}\
+${lines(members, ({ name, postgresAddress }) => `${server(`${name}:stale`, postgresAddress)} backup track ${prefix}_survivors/${name}`)}
 `;
 }
 

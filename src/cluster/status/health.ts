@@ -69,6 +69,10 @@ export interface HealthView {
   readonly isIsolated?: true;
   /** Set if this member knows no Raft leader, so that it would not learn of a failover. */
   readonly isLeaderless?: true;
+  /** Set if this standby has received nothing for two heartbeat timeouts, in which a primary may have written. */
+  readonly isStale?: true;
+  /** Set if this standby has not learnt for some time how far the primary is, neither from a stream nor from Raft. */
+  readonly isLagUnknown?: true;
   /** Set if the supervisor has stopped PostgreSQL in the present epoch, because its lease ended. */
   readonly hasLeaseEnded?: true;
   /** Set if the data directory is not the one that the member had before (`known-data.ts`). */
@@ -115,6 +119,7 @@ const no = (reason: string): Verdict => ({ isOk: false, reason });
 
 const NO_CLUSTER_VERDICT = no("this member belongs to no cluster yet");
 const CUT_OFF_VERDICT = no("this host reaches neither the other members nor a standby");
+const UNKNOWN_LAG_VERDICT = no("the lag is unknown, because neither WAL nor the primary's position arrives");
 
 /** The part of the cluster state that the answers depend on. */
 export function healthStateOf(state: ClusterState): HealthState {
@@ -220,7 +225,8 @@ function checkLeader(view: HealthView | null): Verdict {
 
 /**
  * The check for `/unconfirmed`, which passes wherever a failover could undo what PostgreSQL shows. A start makes every
- * commit visible, also one that was still waiting for a standby. So only a primary that has been writable since fails.
+ * commit visible, also one that was still waiting for a standby. So only a primary that has been writable since fails,
+ * and only until it is cut off.
  *
  * A pass is the bad news, so that a held check brings it at once, and a check that gets no answer turns no client away.
  */
@@ -229,6 +235,7 @@ function checkUnconfirmed(view: HealthView | null): Verdict {
   const { state, self, selfId } = view;
   const { reign } = state;
   if (!isUnfencedPrimary(reign, self)) return yes("this member is not the primary");
+  if (view.isCutOff === true) return yes(CUT_OFF_VERDICT.reason);
   const postgres = asSeenByClients(self.postgres);
   const mayBePrimary = ["primary", "unresponsive", "unknown"].includes(postgres.kind);
   if (!mayBePrimary) return yes("PostgreSQL is not running as primary");
@@ -272,11 +279,16 @@ function checkReplica(view: HealthView | null, query: URLSearchParams): Verdict 
   if (standby.late !== undefined) return no("replays WAL with a delay");
   if (view.isUnknown === true) return no("the data directory was replaced or restored manually");
   if (view.isUnfit === true) return no("applications would not work here: 'guacamole status' says why");
+  const staleness = query.get("stale");
+  if (staleness !== null && staleness !== "refuse") return no("'stale' in the URL must be 'refuse'");
+  if (staleness !== null && view.isStale === true)
+    return no("has received nothing for two heartbeat timeouts");
   const requiredState = query.get("replication_state");
   if (requiredState !== null && standby.walReceiver?.status !== requiredState)
     return no("the replication state is not the requested one");
   const tags = tagVerdict(view, query);
   if (!tags.isOk) return tags;
+  if (query.has("lag") && view.isLagUnknown === true) return UNKNOWN_LAG_VERDICT;
   return lagVerdict(view, query.get("lag"), "replayed");
 }
 
@@ -394,6 +406,7 @@ function checkReadiness(view: HealthView | null, query: URLSearchParams): Verdic
   if (standby?.kind !== "standby") return no("PostgreSQL is not running as a standby");
   const mustStream = view.isPrimarySeen || query.get("replication_state") === "streaming";
   if (mustStream && standby.walReceiver?.status !== "streaming") return no("the standby does not stream");
+  if (query.has("lag") && view.isLagUnknown === true) return UNKNOWN_LAG_VERDICT;
   const kind = query.get("mode") === "write" ? "received" : "replayed";
   return lagVerdict(view, query.get("lag") ?? String(READY_LAG_BYTES_MAX), kind);
 }
@@ -489,10 +502,11 @@ export const HEALTH_MEANINGS: Readonly<Record<string, string>> = {
   "/leader":
     "Returns 200 if this member was chosen as primary, even before it accepts writes. Returns 503 once it is isolated, its lease has expired, or PostgreSQL is down and no Raft leader is known",
   "/unconfirmed":
-    "Returns 200 on every member but a primary that has accepted writes since its last start or promotion. A failover may undo what such a member shows",
+    "Returns 200 on every member but a primary that has accepted writes since its last start or promotion, and is not isolated. A failover may undo what such a member shows",
   "/standby-leader": "Returns 200 on the standby leader of a standby cluster, which streams from the source",
   "/standby_leader": "Alias of /standby-leader",
-  "/replica": "Returns 200 on a running standby. With ?lag=10MB, its replay lag must be at most that",
+  "/replica":
+    "Returns 200 on a running standby. With ?lag=10MB, its replay lag must be known, and at most that. With ?stale=refuse, it must not have missed the primary's WAL for two heartbeat timeouts",
   "/read-only": "Returns 200 on a running standby or the primary",
   "/sync": "Returns 200 on a synchronous standby that every commit waits for",
   "/synchronous": "Alias of /sync",

@@ -73,6 +73,8 @@ export function viewWithoutMember(lastView: HealthView, facts: SupervisorFacts):
     ...lastView,
     self: { ...self, postgres, promises: facts.promises },
     isPrimarySeen: false,
+    // The positions in the last view are as old as the member's silence.
+    ...(facts.silentMs >= MEMBER_RESTART_MS_MAX ? { isLagUnknown: true } : {}),
     ...(lastView.pooler === undefined ? {} : { pooler: facts.pooler ?? "unknown" }),
     ...(facts.poolerClosedFor === undefined ? {} : { poolerClosedFor: facts.poolerClosedFor }),
     mayBeOver: !isWritable(state, lastView.selfId, postgres),

@@ -57,11 +57,37 @@ describe.skipIf(whyNoHaproxy !== null)(`HAProxy's checks (${whyNoHaproxy ?? "rea
   test("readers go to the primary while there is no standby", async () => {
     const reached = async () => (await open(haproxy.readPort)).host;
     for (const host of [m1, m3]) host.passes = ["/pooler"];
-    await untilSaid("'orders_read' has no server");
+    await untilSaid("'orders_standbys' has no server");
     expect(await reached()).toBe("m2");
     for (const host of [m1, m3]) host.passes = STANDBY;
     await Promise.all([untilSaid("orders_read/m1 is UP"), untilSaid("orders_read/m3 is UP")]);
     expect(await reached()).toMatch(/^m[13]$/);
+  });
+
+  test("readers leave a standby that receives nothing: for another, for the primary, and back to it only as the last one", async () => {
+    const reader = () => open(haproxy.readPort);
+    const first = await reader();
+    const [stale, other] = first.host === "m1" ? [m1, m3] : [m3, m1];
+    stale.isStale = true;
+    await once(first.socket, "close");
+    expect((await reader()).host).toBe(other.name);
+
+    other.passes = [];
+    await Promise.all(
+      [`standbys/${other.name}`, `survivors/${other.name}`].map((it) => untilSaid(`${it} is DOWN`)),
+    );
+    expect((await reader()).host).toBe("m2");
+
+    m2.passes = [];
+    await Promise.all([untilSaid("orders_primary/m2 is DOWN"), untilSaid("orders_leader/m2 is DOWN")]);
+    const last = await reader();
+    expect(last.host).toBe(stale.name);
+
+    [other.passes, m2.passes] = [STANDBY, PRIMARY];
+    await Promise.all([once(last.socket, "close"), untilSaid("orders_leader/m2 is UP")]);
+    expect((await reader()).host).toBe(other.name);
+    stale.isStale = false;
+    await untilSaid(`orders_read/${stale.name} is UP`);
   });
 
   test("busy hosts keep their sessions, and get new ones", async () => {

@@ -25,7 +25,14 @@ export async function startHost(
   passes: readonly string[],
   at = { address: "127.0.0.1", apiAddress: "127.0.0.1", apiPort: 0, postgresPort: 0 },
 ) {
-  const state = { passes, isHeldAnswerOld: false, delayMs: 0, checks: 0, answers: Promise.resolve() };
+  const state = {
+    passes,
+    isHeldAnswerOld: false,
+    isStale: false,
+    delayMs: 0,
+    checks: 0,
+    answers: Promise.resolve(),
+  };
   const { cert, key } = await authority.issue({ subject: [{ CN: [name] }], usage: "serverAuth" });
   const api = Bun.serve({
     hostname: "127.0.0.1",
@@ -34,6 +41,7 @@ export async function startHost(
     fetch: async ({ url }) => {
       await state.answers;
       const { pathname, searchParams } = parseRequestUrl(url);
+      if (state.isStale && searchParams.has("stale")) return new Response(null, { status: 503 });
       const isOld = state.isHeldAnswerOld && pathname === "/primary" && searchParams.has("hold_ms");
       return new Response(null, { status: isOld || state.passes.includes(pathname) ? 200 : 503 });
     },

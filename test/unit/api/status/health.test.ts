@@ -261,6 +261,12 @@ describe("/unconfirmed", () => {
     expect(await codes(standby(), ["/unconfirmed"])).toEqual({ "/unconfirmed": 200 });
   });
 
+  test("passes on a primary that is cut off, so that the clients which it disconnects do not come back", async () => {
+    const fake = createFake();
+    fake.local = { ...statusOf(M1, ALONE), reason: "cut-off" };
+    expect(await codes(fake, ["/unconfirmed"])).toEqual({ "/unconfirmed": 200 });
+  });
+
   test("passes after a restart in place, until a standby is recorded beyond it", async () => {
     const { timeline, writtenLsn: restartedAtLsn } = PRIMARY;
     const passesWith = (memberId: typeof M1, bytesBeyond: number) => {
@@ -420,6 +426,57 @@ describe("health checks on a standby", () => {
       fake.observations.clear();
       const strict = "/readiness?replication_state=streaming";
       expect(await codes(fake, ["/readiness", strict])).toEqual({ "/readiness": 200, [strict]: 503 });
+    });
+  });
+
+  describe("that receives nothing", () => {
+    const PATHS = ["/replica", "/readiness", "/replica?lag=1GB", "/replica?stale=refuse"];
+    const hostMs = stateOf().spec.timing.suspectMs;
+
+    function withoutStream() {
+      const fake = standby();
+      fake.local = statusOf(M2, { ...STANDBY, walReceiver: null });
+      let nowMs = 100;
+      const api = checkedApi({ ...fake.ports, clock: { ...fake.ports.clock, nowMs: () => nowMs } });
+      const passingAfter = async (elapsedMs: number) => {
+        nowMs += elapsedMs;
+        for (const [id, seen] of fake.observations)
+          fake.observations.set(id, { ...seen, statusAtMs: nowMs, heardAtMs: nowMs });
+        const answers = PATHS.map((path) => api.handle(new Request(`http://localhost${path}`), "network"));
+        return (await Promise.all(answers)).flatMap(({ ok }, at) => (ok ? [PATHS[at]] : []));
+      };
+      const setLeader = (leaderId: typeof M1 | null) => {
+        const consensus = fake.ports.consensus();
+        Object.assign(consensus?.raft ?? {}, { leaderId });
+      };
+      return { fake, passingAfter, setLeader };
+    }
+
+    test("without a leader: the lag is unknown after one heartbeat timeout, and it is stale after two", async () => {
+      const { fake, passingAfter, setLeader } = withoutStream();
+      fake.observations.clear();
+      setLeader(null);
+      expect(await passingAfter(0)).toEqual(PATHS);
+      expect(await passingAfter(hostMs - 1)).toEqual(PATHS);
+      expect(await passingAfter(1)).toEqual(["/replica", "/readiness", "/replica?stale=refuse"]);
+      expect(await passingAfter(hostMs)).toEqual(["/replica", "/readiness"]);
+      setLeader(M3);
+      expect(await passingAfter(1)).toEqual(["/replica", "/readiness"]);
+      fake.local = statusOf(M2, STANDBY);
+      expect(await passingAfter(1)).toEqual(PATHS);
+    });
+
+    test("while the primary writes: the lag is known, and it becomes stale", async () => {
+      const { passingAfter } = withoutStream();
+      expect(await passingAfter(0)).toContain("/replica?stale=refuse");
+      expect(await passingAfter(2 * hostMs)).toEqual(["/replica", "/replica?lag=1GB"]);
+    });
+
+    test("while the leader shows that nobody writes: it keeps its readers", async () => {
+      const { fake, passingAfter } = withoutStream();
+      fake.observations.clear();
+      await passingAfter(0);
+      expect(await passingAfter(100 * hostMs)).toEqual(PATHS);
     });
   });
 

@@ -103,9 +103,10 @@ describe("a primary whose member is silent", () => {
 });
 
 describe("a standby whose member is silent", () => {
-  test("answers reads, however long, with the lag that was known last", () => {
+  test("answers reads, however long, but knows its lag only for as long as a restart of the member takes", () => {
     const reads = ["/replica", "/replica?lag=2000", "/health"];
-    expect(answered(told(M2, STANDBY), { silentMs: 1e9 })).toEqual(reads);
+    expect(answered(told(M2, STANDBY), { silentMs: 14_000 })).toEqual(reads);
+    expect(answered(told(M2, STANDBY), { silentMs: 1e9 })).toEqual(["/replica", "/health"]);
   });
 
   test("does not once it was told to promote, or ended", () => {
