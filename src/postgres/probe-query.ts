@@ -234,14 +234,13 @@ export const UNBLOCK_REPLAY_QUERY = `
 
 /**
  * Terminates the sessions of clients that must find another primary, after the last reload has made this
- * primary read-only. These are the sessions that started before the reload and have been in use since. A
- * session that listens for notifications or holds an advisory lock is in use even without a statement.
- * PostgreSQL does not show who listens, so after a minute the idle sessions are terminated too. A session
- * that started after the reload knows that it is read-only, and is terminated only if it commits anyway.
+ * primary read-only. These are all sessions that started before the reload, because even an idle one would
+ * answer its next statement with old rows. A session that started after the reload knows that it is read-only,
+ * and is terminated only if it commits anyway.
  *
  * Unless `$1` is true, sessions whose commits wait for a standby are spared, and their process ids are
  * returned. But they are not spared once three quarters of a connection limit are in use, because libpq tries
- * no other host after "too many connections". In that case the idle sessions are terminated first.
+ * no other host after "too many connections". In that case the other sessions are terminated first.
  *
  * The sessions that administer this host are never terminated: the superuser and the replication role on the
  * Unix socket, and break-glass access. Neither are standbys, which are not a `client backend`.
@@ -249,8 +248,6 @@ export const UNBLOCK_REPLAY_QUERY = `
 export const TERMINATE_CLIENTS_QUERY = `
   WITH clients AS MATERIALIZED (
     SELECT pid, wait_event IS NOT DISTINCT FROM 'SyncRep' AS is_waiting, backend_start < pg_conf_load_time() AS is_earlier,
-      state IS DISTINCT FROM 'idle' OR state_change > pg_conf_load_time() OR query ~* '^[[:space:]]*listen[[:space:]]'
-        OR pid IN (SELECT pid FROM pg_locks WHERE locktype = 'advisory') AS is_in_use,
       0.75 <= greatest(
         count(*) OVER () / current_setting('max_connections')::float8,
         count(*) OVER (PARTITION BY usesysid) / nullif(rolconnlimit, 0)::float8,
@@ -263,8 +260,7 @@ export const TERMINATE_CLIENTS_QUERY = `
   SELECT pid FROM clients WHERE CASE
     WHEN is_waiting AND NOT $1::text::boolean
       AND (NOT is_crowded OR EXISTS (SELECT FROM clients WHERE is_earlier AND NOT is_waiting)) THEN true
-    WHEN is_waiting OR is_earlier AND (is_in_use OR is_crowded OR pg_conf_load_time() < now() - interval '1 minute')
-      THEN pg_terminate_backend(pid) IS NULL
+    WHEN is_waiting OR is_earlier THEN pg_terminate_backend(pid) IS NULL
   END`;
 
 /**

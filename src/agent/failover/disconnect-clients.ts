@@ -1,6 +1,6 @@
 /**
  * Disconnects the clients of a primary that is cut off. This runs at each check, independently of the
- * member's plans, because an idle session is spared until it runs its next statement.
+ * member's plans, because a read-only session can still begin a transaction that writes.
  *
  * If a session that waits for synchronous standbys is terminated, PostgreSQL makes its commit visible. So for
  * such a session only the connection is closed: the client goes elsewhere, and the backend process keeps

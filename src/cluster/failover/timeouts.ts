@@ -43,6 +43,13 @@ export interface FailureTimeouts {
    * How long a primary may have contact with neither a leader nor a standby before it stops accepting writes.
    */
   readonly cutOffMs: number;
+  /**
+   * The same for a primary that hears no member at all. It is a little shorter, so that this primary has
+   * disconnected its clients when a successor acknowledges its first commit.
+   */
+  readonly unheardMs: number;
+  /** How long the leader hears nothing from the primary's host before it begins a failover. */
+  readonly lostPrimaryMs: number;
   /** The duration of a primary's lease. */
   readonly leaseMs: number;
 }
@@ -54,7 +61,25 @@ const FROZEN_MS_MIN = 700;
 /** The minimum of `serverMs`. A shorter timeout would replace servers that are only busy. */
 const SERVER_STALL_MS_MIN = 4_000;
 /** The minimum of `cutOffMs`. A standby reconnects in less than this. */
-const CUT_OFF_MS_MIN = 2_000;
+export const CUT_OFF_MS_MIN = 2_000;
+/**
+ * How long a primary that is cut off is read-only before its clients are disconnected.
+ *
+ * If the host does not allow closing a waiting client's connection, the session is terminated instead. Its
+ * commit then becomes visible, although the successor may not have it. So load balancers first learn that
+ * this server is no longer the primary, and get this time to send readers elsewhere.
+ */
+export const DISCONNECT_GRACE_MS = 1_000;
+/**
+ * How long before the heartbeat timeout a primary that hears no member becomes read-only. A longer time would
+ * reach into the reconnection after a pause of 5 s (F20).
+ */
+const UNHEARD_LEAD_MS = 300;
+/**
+ * How long after the heartbeat timeout the leader still waits for a primary's host. This wait, the lead and the
+ * steps of the failover together cover the grace period.
+ */
+const LOST_PRIMARY_WAIT_MS = 500;
 const COMMIT_STALL_MS_MIN = 3_000;
 /** The time from the end of an outage until a new connection carries data. */
 const RECONNECT_MS = 1_000;
@@ -160,6 +185,9 @@ export function failureTimeoutsOf(spec: ClusterSpec): FailureTimeouts {
   // The timestamp for a lease renewal comes from the supervisor's disk thread, so no lease is renewed while a
   // disk stalls. The lease must therefore outlast `diskStallMs` too.
   const defaultLeaseMs = isPatient === true ? Math.max(suspectMs, diskStallMs) + LEASE_MARGIN_MS : null;
+  const cutOffMs = Math.max(CUT_OFF_MS_MIN, suspectMs);
+  // With a short heartbeat timeout, a successor serves long before the old primary may give up, so no wait helps.
+  const mayDisconnectInTime = isPatient === true && suspectMs - UNHEARD_LEAD_MS >= CUT_OFF_MS_MIN;
   return {
     hostMs: suspectMs,
     relayedContactMs: RELAYED_CONTACT_MS + idleHeartbeatExtraMsOf(spec.timing),
@@ -169,7 +197,9 @@ export function failureTimeoutsOf(spec: ClusterSpec): FailureTimeouts {
     refusalMs: Math.max(REFUSAL_GRACE_MS, toleratedPauseMs),
     streamMs: suspectMs + RECONNECT_MS,
     commitsMs: Math.max(COMMIT_STALL_MS_MIN, suspectMs + 2 * RECONNECT_MS),
-    cutOffMs: Math.max(CUT_OFF_MS_MIN, suspectMs),
+    cutOffMs,
+    unheardMs: mayDisconnectInTime ? suspectMs - UNHEARD_LEAD_MS : cutOffMs,
+    lostPrimaryMs: mayDisconnectInTime ? suspectMs + LOST_PRIMARY_WAIT_MS : suspectMs,
     leaseMs: leaseMs ?? defaultLeaseMs ?? HEARTBEAT_TIMEOUTS_PER_LEASE * suspectMs,
   };
 }

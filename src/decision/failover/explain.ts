@@ -8,7 +8,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import { standbysAbleToAcknowledge } from "../../cluster/failover/non-synchronous-standbys.ts";
 import { forecastReplay, type ReplayForecast } from "../../cluster/failover/replay-forecast.ts";
-import { electionMsOf } from "../../cluster/failover/timeouts.ts";
+import { electionMsOf, failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
 import type { PrimaryStatus } from "../../cluster/observation.ts";
 import type { EpochState, SyncStandbys } from "../../cluster/safety/epoch-state.ts";
 import { streamingStandbysOf } from "../../cluster/safety/writable.ts";
@@ -254,9 +254,9 @@ function detectionMsOf(
   leaderId: MemberId | null,
   electionMs: number,
 ): number {
-  const { suspectMs } = view.state.spec.timing;
+  const { lostPrimaryMs } = failureTimeoutsOf(view.state.spec);
   if (reign.fence !== null) return electionMs;
-  return leaderId === reign.primaryId ? Math.max(electionMs, suspectMs) : electionMs + suspectMs;
+  return leaderId === reign.primaryId ? Math.max(electionMs, lostPrimaryMs) : electionMs + lostPrimaryMs;
 }
 
 /**

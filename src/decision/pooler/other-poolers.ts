@@ -49,8 +49,11 @@ export function othersHaveNoReaders({
  */
 export function judgeOtherPoolers(view: OtherPoolersView): OtherPoolers {
   const { state, selfId, observations, voterIds } = view;
+  // A primary that is cut off has waited for the others already, so their last statuses must not delay its pooler.
+  const isCutOff = !view.hasLeader && observations.get(selfId)?.status.reason === "cut-off";
   const isOutOfContact = (id: MemberId) =>
-    id !== selfId && (!observations.has(id) || isUnreachable(view, id) || isMemberUnresponsive(view, id));
+    id !== selfId &&
+    (isCutOff || !observations.has(id) || isUnreachable(view, id) || isMemberUnresponsive(view, id));
   const statusOf = (id: MemberId) => observations.get(id)?.status.pooler;
   const otherPoolerMembers = state.members.filter(({ id, hasPooler }) => hasPooler === true && id !== selfId);
   const reachableStatuses = otherPoolerMembers.flatMap(({ id }) =>

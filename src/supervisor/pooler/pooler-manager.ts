@@ -403,11 +403,12 @@ export class PoolerManager {
       const pgBouncer = await findPgBouncer(program, process.env["PATH"] ?? "");
       if (!pgBouncer.ok) throw new Error(pgBouncer.error);
       this.#closeController();
-      const hasClients = this.#files.start?.isClosed !== true;
+      // On a host that is cut off, no transaction can commit, and a pooled session would go on reading old rows.
+      const mayFinishWork = this.#files.start?.isClosed !== true && !this.#isCutOff;
       const isFirstStart = this.#files.start === null;
       this.#files.recordStart(this.#startOptionsFor(settings), settings);
       this.#files.recordWriterHold(this.#port.holdsWriters);
-      await (hasClients ? this.#process.stop() : this.#process.stop(0));
+      await (mayFinishWork ? this.#process.stop() : this.#process.stop(0));
       await this.#files.write(this.#settings ?? settings);
       this.#process.start(pgBouncer.value.program, listen);
       log.info("supervisor.pooler.started", {
@@ -456,7 +457,8 @@ export class PoolerManager {
     // from being held, and writers would get errors again.
     if (this.#port.holdsWriters) return;
     // A paused pooler passes its health check, so one that is cut off would attract writers again.
-    if (this.#port.isLast && this.#isCutOff) return;
+    // A fenced primary ends that idle session on purpose.
+    if (this.#isFenced || (this.#port.isLast && this.#isCutOff)) return;
     this.#pause.startOwnPause();
     this.#controller?.pauseAtOnce();
     this.#wake();

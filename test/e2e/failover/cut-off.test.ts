@@ -36,7 +36,7 @@ function standing({ cluster }: ClusterLife, place: string) {
     env: { ...bareEnvironment(), PGPASSWORD: LOGIN.password },
     stdin: "pipe",
     stdout: "pipe",
-    stderr: "inherit",
+    stderr: "ignore",
   });
   return async (lastStatement: string): Promise<string> => {
     psql.stdin.write(`${lastStatement};\n`);
@@ -65,37 +65,40 @@ describeLife(
   "a primary that hears no other host",
   () => makeCluster(3, undefined, network?.hosts),
   (part) => {
-    part("disconnects its writers, who find the new primary; PostgreSQL keeps running", async (life) => {
-      await life.bringUp();
-      await life.startWriting();
-      const primary = await life.primary();
-      const others = await life.standbys();
-      await life.sql(primary, "create table t (word text); grant all on t to public", LOGIN.database);
-      const postmaster = life.cluster.postmasterPid(primary);
-      const operator = standing(
-        life,
-        `host=${primary.socketDirectory} port=${primary.postgresPort} user=postgres dbname=postgres`,
-      );
-      const idle = await idleOn(life, primary);
-      for (const other of others) network?.cutBothWays(hostOf(primary), hostOf(other));
+    part(
+      "disconnects its clients, even idle ones, who find the new primary; PostgreSQL keeps running",
+      async (life) => {
+        await life.bringUp();
+        await life.startWriting();
+        const primary = await life.primary();
+        const others = await life.standbys();
+        await life.sql(primary, "create table t (word text); grant all on t to public", LOGIN.database);
+        const postmaster = life.cluster.postmasterPid(primary);
+        const operator = standing(
+          life,
+          `host=${primary.socketDirectory} port=${primary.postgresPort} user=postgres dbname=postgres`,
+        );
+        const idle = await idleOn(life, primary);
+        for (const other of others) network?.cutBothWays(hostOf(primary), hostOf(other));
 
-      // libpq's defaults: it would wait for as long as the cut lasts.
-      const hanging = await asClient(life, [primary], "insert into t values ('in doubt')");
-      expect(hanging).toContain("connection to server was lost");
-      expect(await asClient(life, [primary], "select count(*) from t")).toBe("0");
-      const successor = await life.successorOf(primary);
-      expect(await asClient(life, [primary, ...others], "insert into t values ('x') returning word")).toBe(
-        "x",
-      );
-      expect(await asClient(life, [successor], "select word from t")).toBe("x");
+        // libpq's defaults: it would wait for as long as the cut lasts.
+        const hanging = await asClient(life, [primary], "insert into t values ('in doubt')");
+        expect(hanging).toContain("connection to server was lost");
+        expect(await asClient(life, [primary], "select count(*) from t")).toBe("0");
+        const successor = await life.successorOf(primary);
+        expect(await asClient(life, [primary, ...others], "insert into t values ('x') returning word")).toBe(
+          "x",
+        );
+        expect(await asClient(life, [successor], "select word from t")).toBe("x");
 
-      expect(await asClient(life, [primary], "insert into t values ('y')")).toContain(
-        "read-only transaction",
-      );
-      expect(life.cluster.postmasterPid(primary)).toBe(postmaster);
-      expect(await operator("select 'still here'")).toBe("still here");
-      expect(await idle("select 'still here'")).toBe("still here");
-    });
+        expect(await asClient(life, [primary], "insert into t values ('y')")).toContain(
+          "read-only transaction",
+        );
+        expect(life.cluster.postmasterPid(primary)).toBe(postmaster);
+        expect(await operator("select 'still here'")).toBe("still here");
+        expect(await idle("select count(*) from t")).toBe("");
+      },
+    );
 
     part("loses nothing once it hears the others again", async (life) => {
       network?.mend();

@@ -1,4 +1,4 @@
-/** Whose sessions end on a primary that is cut off: those of clients that use it, and not of whoever looks after it. */
+/** Whose sessions end on a primary that is cut off: those of its clients, and not of whoever looks after it. */
 import { expect, test } from "bun:test";
 import postgres from "postgres";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
@@ -13,7 +13,7 @@ describePrimary((primary) => {
     return { sql, pid: row?.pid ?? 0 };
   };
 
-  test("applications are let go once they use it; idle ones, later ones, superusers on the host and break-glass access stay", async () => {
+  test("applications are let go, even idle ones; later ones, superusers on the host and break-glass access stay", async () => {
     const { server } = primary;
     server.sql("CREATE ROLE app LOGIN PASSWORD 'x'");
     server.sql("CREATE ROLE dba LOGIN SUPERUSER PASSWORD 'x'");
@@ -27,13 +27,7 @@ describePrimary((primary) => {
     };
     // The server rejects a break-glass role that has no grant, so the role gets that name after its login.
     server.sql("ALTER ROLE rescuer RENAME TO guacamole_bg_1");
-    const unused = {
-      idle: await open("127.0.0.1", "app"),
-      listening: await open("127.0.0.1", "app"),
-      locking: await open("127.0.0.1", "app"),
-    };
-    await unused.listening.sql`LISTEN jobs`;
-    await unused.locking.sql`SELECT pg_advisory_lock(1)`;
+    const idle = await open("127.0.0.1", "app");
     const loadedAt = server.sql("SELECT pg_conf_load_time()");
     server.sql("SELECT pg_reload_conf()");
     await untilTrue("it has reloaded", () => server.sql("SELECT pg_conf_load_time()") !== loadedAt);
@@ -41,19 +35,14 @@ describePrimary((primary) => {
     await server.probe.readStatus(WAIT_MS_MAX);
     const later = await open("127.0.0.1", "app");
     for (const { sql } of Object.values(used)) await sql`SELECT 1`;
-    const sessions = { ...used, ...unused, later };
+    const sessions = { ...used, idle, later };
     const left = (): readonly string[] => {
       const pids = new Set(server.sql("SELECT pid FROM pg_stat_activity").trim().split("\n"));
       return Object.entries(sessions).flatMap(([name, { pid }]) => (pids.has(String(pid)) ? [name] : []));
     };
     try {
       expect(await server.probe.terminateClients("spared", WAIT_MS_MAX)).toEqual([]);
-      await untilTrue("the clients' sessions have ended", () => left().length <= 4);
-      expect(left()).toEqual(["dbaOnHost", "breakGlass", "idle", "later"]);
-      // Others must get in, to learn that this server is read-only.
-      server.sql("ALTER ROLE app CONNECTION LIMIT 2");
-      await server.probe.terminateClients("spared", WAIT_MS_MAX);
-      await untilTrue("the idle session has made room", () => left().length <= 3);
+      await untilTrue("the clients' sessions have ended", () => left().length <= 3);
       expect(left()).toEqual(["dbaOnHost", "breakGlass", "later"]);
     } finally {
       await Promise.all(Object.values(sessions).map(({ sql }) => sql.end({ timeout: 0 })));

@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { SMALL_ANSWERS_MS_MAX } from "../../../src/agent/replication/stream-watch.ts";
 import { defined } from "../../../src/base/assert.ts";
-import { failureTimeoutsOf } from "../../../src/cluster/failover/timeouts.ts";
+import { DISCONNECT_GRACE_MS, failureTimeoutsOf } from "../../../src/cluster/failover/timeouts.ts";
 import type { Host } from "./host.ts";
 import { Simulation } from "./simulation.ts";
 import type { Theme, World } from "./world.ts";
@@ -222,6 +222,21 @@ test.each(QUORUM_SEEDS)(
     const primary = primaryOf(world);
     SILENCES["network"]?.(world, primary);
     pass(simulation, failureTimeoutsOf(world.latest.spec).cutOffMs + 2 * RECOVERY_MS);
+    expect(harms).toContain(`${primary.name}: end-sessions`);
+  },
+);
+
+test.each(QUORUM_SEEDS)(
+  "a primary that is cut off is read-only before its epoch is fenced: seed %d",
+  (seed) => {
+    const [simulation, harms] = watched(seed, "patient");
+    const { world } = simulation;
+    const primary = primaryOf(world);
+    SILENCES["network"]?.(world, primary);
+    for (let step = 0; step < STEPS_TO_HEAL && !harms.includes("fence: member-lost"); step += 1)
+      simulation.step(false);
+    expect([harms.includes("fence: member-lost"), primary.postgres.isReadOnly]).toEqual([true, true]);
+    pass(simulation, DISCONNECT_GRACE_MS / 2);
     expect(harms).toContain(`${primary.name}: end-sessions`);
   },
 );

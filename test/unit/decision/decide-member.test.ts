@@ -1,7 +1,12 @@
 import { describe, expect, test } from "bun:test";
 import type { ManagedSettings } from "../../../src/cluster/managed-settings.ts";
 import { type PostgresStatus, REPLAYING_OWN_WAL } from "../../../src/cluster/observation.ts";
-import { type ClusterSpec, DEFAULT_FAILOVER, DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
+import {
+  type ClusterSpec,
+  DEFAULT_FAILOVER,
+  DEFAULT_SPEC,
+  NEW_CLUSTER_SPEC,
+} from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { decideMember } from "../../../src/decision/decide-member.ts";
 import { primarySettings } from "../../../src/decision/desired-settings.ts";
@@ -9,6 +14,7 @@ import {
   isIsolated,
   settingsIfCutOff,
   shouldDisconnectClients,
+  untilCutOffStepMs,
 } from "../../../src/decision/failover/cut-off.ts";
 import type { MemberView } from "../../../src/decision/member-view.ts";
 import { decideSwitchoverStop } from "../../../src/decision/members/planned-stops.ts";
@@ -681,6 +687,35 @@ describe("a primary that is cut off", () => {
     expect(sendsAway({})).toBe(false);
     expect(sendsAway({ settingsHash: hashReadOnly, unwitnessedMs: 2_999 })).toBe(false);
     expect(sendsAway({ settingsHash: hashReadOnly })).toBe(true);
+  });
+
+  describe("and hears no member at all, under the timing of a new cluster", () => {
+    const state = clusterState();
+    const patient = { ...state, spec: { ...state.spec, timing: NEW_CLUSTER_SPEC.timing } };
+    const silence = (unheardMs: number, unwitnessedMs: number | null) => ({
+      leaderlessMs: unheardMs - 2_000,
+      unheardMs,
+      unwitnessedMs,
+    });
+
+    test("counts from its last contact, as the leader does", () => {
+      expect(decide(silence(6_199, 4_000), patient)).toBe("serving");
+      expect(decide(silence(6_200, 4_000), patient)).toBe(CLOSES);
+      expect(decide(silence(6_200, null), patient)).toBe("serving");
+    });
+
+    test("F20: gives standbys that fall silent long after the members their whole timeout", () => {
+      expect(decide(silence(60_000, 6_499), patient)).toBe("serving");
+      expect(decide(silence(60_000, 6_500), patient)).toBe(CLOSES);
+    });
+
+    test("checks again when its next step is due", () => {
+      const untilMs = (unheardMs: number) =>
+        untilCutOffStepMs(
+          view(primary(1, []), patient, { ...own, ...silence(unheardMs, unheardMs - 2_000) }),
+        );
+      expect([6_000, 6_200, 7_100, 7_200].map(untilMs)).toEqual([200, 1_000, 100, Infinity]);
+    });
   });
 
   test.each([

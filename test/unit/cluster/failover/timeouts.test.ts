@@ -1,5 +1,9 @@
 import { expect, test } from "bun:test";
-import { electionMsOf, failureTimeoutsOf } from "../../../../src/cluster/failover/timeouts.ts";
+import {
+  DISCONNECT_GRACE_MS,
+  electionMsOf,
+  failureTimeoutsOf,
+} from "../../../../src/cluster/failover/timeouts.ts";
 import { DEFAULT_FAILOVER, DEFAULT_SPEC, NEW_CLUSTER_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { stopBudgetMs } from "../../../../src/supervisor/safety/lease.ts";
 
@@ -21,7 +25,8 @@ test.each([1_000, 6_500, 60_000])("no limit is shorter than a patience of %d ms"
     ...NEW_CLUSTER_SPEC,
     timing: { ...NEW_CLUSTER_SPEC.timing, suspectMs },
   });
-  const { relayedContactMs: _endsNothing, ...limits } = patience;
+  const { relayedContactMs: _endsNothing, unheardMs, ...others } = patience;
+  const limits = { ...others, disconnectMs: unheardMs + DISCONNECT_GRACE_MS };
   expect(Object.entries(limits).filter(([, ms]) => ms < suspectMs)).toEqual([]);
 });
 
@@ -49,3 +54,11 @@ test.each([2_000, 2_500, 4_000])(
     expect(electionMsOf(timing) + leaseMs / 6).toBeLessThan(leaseMs - stopBudgetMs(leaseMs));
   },
 );
+
+test("a lost host costs half a second beyond the heartbeat timeout, and only where that prevents stale reads", () => {
+  const at = (suspectMs: number) =>
+    failureTimeoutsOf({ ...NEW_CLUSTER_SPEC, timing: { ...NEW_CLUSTER_SPEC.timing, suspectMs } });
+  expect(at(6_500)).toMatchObject({ unheardMs: 6_200, lostPrimaryMs: 7_000 });
+  expect(at(1_000)).toMatchObject({ unheardMs: 2_000, lostPrimaryMs: 1_000 });
+  expect(failureTimeoutsOf(DEFAULT_SPEC)).toMatchObject({ unheardMs: 2_000, lostPrimaryMs: 1_000 });
+});

@@ -28,8 +28,8 @@ function judged(
 }
 
 test("connections that broke are silence, but for a profile", () => {
-  expect(judged(6_000, APART)).toBe("waits");
-  expect(judged(6_500, APART)).toBe("member-lost");
+  expect(judged(6_999, APART)).toBe("waits");
+  expect(judged(7_000, APART)).toBe("member-lost");
   expect(judged(200, APART, {}, DEFAULT_SPEC)).toBe("member-gone");
 });
 

@@ -114,6 +114,16 @@ test.each([
   expect<string>(judgeOtherPoolers(viewOf(hosts, hasLeader))).toBe(others);
 });
 
+test("a primary that is cut off does not go by the others' last statuses", () => {
+  const view = viewOf("self serving serving", false);
+  expect(judgeOtherPoolers(view)).toBe("serve");
+  Object.assign(view.observations.get(view.selfId)?.status ?? {}, { reason: "cut-off" });
+  expect([judgeOtherPoolers(view), judgeOtherPoolers({ ...view, hasLeader: true })]).toEqual([
+    "unheard",
+    "serve",
+  ]);
+});
+
 test("only later rules of the same cluster make a pooler's stale", () => {
   const shown = [
     "rules 8 of ours",
