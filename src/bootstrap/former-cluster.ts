@@ -94,3 +94,17 @@ export function holdIfStorageWasUsed(
     why: `all hosts are empty, and it is not known whether ${unreadable.place} has a backup of the cluster (${unreadable.problem}). Initialization continues once that storage can be read. To begin without data anyway, run ${formCommand} on one host`,
   };
 }
+
+/**
+ * Returns the reason not to form an empty cluster on a host whose data may be on a disk that is not mounted, or
+ * null if there is none.
+ *
+ * @param missingDisk says which disk of the host's data directories is not mounted. Null if all are.
+ */
+export function holdIfDiskIsMissing(missingDisk: string | null): BootstrapHold | null {
+  if (missingDisk === null) return null;
+  return {
+    kind: "ask",
+    why: `all hosts look empty, but ${missingDisk}, so it may hold the cluster's data. Mount it, and restart guacamole. If that disk is gone for good, remove its line from that file`,
+  };
+}

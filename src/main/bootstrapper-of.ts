@@ -10,6 +10,7 @@ import { err, ok } from "../base/result.ts";
 import { Bootstrapper } from "../bootstrap/bootstrapper.ts";
 import type { BootstrapHold, BootstrapperOptions } from "../bootstrap/bootstrapper-options.ts";
 import {
+  holdIfDiskIsMissing,
   holdIfStorageWasUsed,
   type StorageLocations,
   storageLocationsOf,
@@ -19,6 +20,7 @@ import {
   PLACEHOLDER,
   PLACEHOLDER_SECRET_PROBLEM,
 } from "../config/placeholder.ts";
+import { whyNotMounted } from "../disk/mount-point.ts";
 import { recordBootstrapVerdict } from "../host/kubernetes/bootstrap-verdict.ts";
 import { holdIfServiceWasUsed } from "../host/kubernetes/former-cluster.ts";
 import type { MemberProcessOptions } from "../host/member-options.ts";
@@ -54,7 +56,9 @@ export function bootstrapperOf(
     member,
     async formerCluster(plan) {
       const locations = storageLocationsOf(postgres?.backupTool ?? null, plan, bootstrapConfig.clusterName);
+      const dataDirectories = [config.dataDir, ...(postgres === null ? [] : [postgres.dataDir])];
       return (
+        holdIfDiskIsMissing(whyNotMounted(dataDirectories)) ??
         holdIfStorageWasUsed(bootstrapConfig, storage.findingsIn(locations)) ??
         holdIfPlaceholder(bootstrapConfig.secret, locations) ??
         (kubernetes === null ? null : holdIfServiceWasUsed(kubernetes))

@@ -4,9 +4,11 @@
  */
 import { expect } from "bun:test";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
 import type { LocalCluster, LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster, stateDirectoryOf } from "../../support/cluster-life.ts";
+import { MountNamespace } from "../../support/hosts/mount-namespace.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 /** The first `listed` members stand in the file of each. */
@@ -120,4 +122,29 @@ describeLife(
       expect(countLogged(life, "member.formed")).toBe(1);
     });
   },
+);
+
+const FSTAB = join(tmpdir(), `guacamole-fstab-${process.pid}`);
+const OWN_FSTAB = ["unshare", "--mount", "sh", "-c", 'mount -n --bind "$0" /etc/fstab && exec "$@"', FSTAB];
+
+describeLife(
+  "empty hosts, one of which lacks the disk of its data,",
+  () => {
+    const hosts = [[], [], OWN_FSTAB].map((enter) => ({ address: "127.0.0.1", enter }));
+    return automatic(makeCluster(3, undefined, hosts), 3);
+  },
+  (part) => {
+    part("form no new cluster until that disk is given up", async (life) => {
+      const disk = dirname(life.cluster.member("m3").dataDirectory);
+      writeFileSync(FSTAB, `/dev/absent ${disk} ext4 nofail\n`);
+      for (const member of life.cluster.members) await life.cluster.start(member);
+      for (const member of life.cluster.members) await untilLogged(life, member, `${disk} is in /etc/fstab`);
+      expect(countLogged(life, "member.formed")).toBe(0);
+
+      writeFileSync(FSTAB, "");
+      await life.untilWhole();
+      rmSync(FSTAB);
+    });
+  },
+  existsSync("/etc/fstab") ? MountNamespace.refusal() : "this machine has no /etc/fstab",
 );
