@@ -20,6 +20,9 @@ const asApplication = (hosts: readonly DebianHost[]) =>
 async function expectCopied(story: ManualHosts): Promise<void> {
   const old = story.host("old-host");
   await untilEachSays(story, CONTENTS, await story.sql(old, CONTENTS, "orders"), { database: "orders" });
+  expect(await old.succeed("psql", asApplication(story.hosts), "-XAtqc", "SHOW timezone")).toBe(
+    "Asia/Tokyo\n",
+  );
   const sold = await old.succeed("psql", asApplication(story.hosts), "-XAtqc", `${SELL} RETURNING id`);
   expect(Number(sold)).toBeGreaterThan(Number(await story.sql(old, "SELECT max(id) FROM sales", "orders")));
 }
@@ -35,6 +38,7 @@ describeManual(import.meta.path, {}, (part) => {
       `ALTER ROLE postgres PASSWORD '${PASSWORD}'; CREATE ROLE app LOGIN PASSWORD 'of-the-application'`,
     );
     await story.sql(old, "CREATE DATABASE orders OWNER app");
+    await story.sql(old, "ALTER DATABASE orders SET timezone = 'Asia/Tokyo'");
     const sales =
       "CREATE TABLE sales (id serial PRIMARY KEY, item text); INSERT INTO sales (item) SELECT generate_series(1, 20000)";
     await old.succeed("psql", asApplication([old]), "-Xc", sales);
@@ -46,6 +50,20 @@ describeManual(import.meta.path, {}, (part) => {
     expect(said.match(/error.*/gi)).toEqual(['ERROR:  role "postgres" already exists']);
     await expectCopied(story);
   });
+
+  part(
+    "a database that was created with another locale gets the rows and the settings too",
+    async (story) => {
+      const m1 = story.host("m1");
+      await story.sql(m1, "DROP DATABASE orders");
+      await story.sql(m1, "CREATE DATABASE orders TEMPLATE template0 LOCALE 'POSIX'");
+      const restore = page.text("dump").trim().split("\n").at(-1) ?? "false";
+      expect(await succeed(m1, restore, { ...AS_OWNER, exitCode: 1 })).toContain(
+        "errors ignored on restore: 1",
+      );
+      await expectCopied(story);
+    },
+  );
 
   part("the old rules for connections apply on every member", async (story) => {
     const [m1, old] = [story.host("m1"), story.host("old-host")];
