@@ -18,15 +18,16 @@ export function applyCommand(ports: CliPorts, finish: (exitCode: number) => void
   return clientCommand("apply")
     .summary("apply a spec file with the cluster's desired state, atomically")
     .description(
-      "Applies a YAML spec, the desired state of the cluster: replication mode, timing, parameters, pg_hba.conf rules, roles and databases. 'guacamole spec export' writes such a file, which you can keep in git. A section in the file replaces all settings of that section, and sections that the file omits are unchanged. The file is saved completely or not at all. The command then waits for the rules, roles and databases. It exits with 5 if access cannot be taken away, as when a role cannot be dropped, and warns of other roles and databases that fail.",
+      "Applies a YAML spec, the desired state of the cluster: replication mode, timing, parameters, pg_hba.conf rules, roles and databases. 'guacamole spec export' writes such a file, which you can keep in git. A section in the file replaces all settings of that section, except for the parameters of WAL archiving. Sections that the file omits are unchanged. The file is saved completely or not at all. The command then waits for the rules, roles and databases. It exits with 5 if access cannot be taken away, as when a role cannot be dropped, and warns of other roles and databases that fail.",
     )
     .requiredOption("-f, --file <file>", "the YAML file; '-' reads standard input")
     .option("--dry-run", "validate it and show what would change; exit code 7 if anything would")
     .option("--declare", "also accept custom parameters, such as app.tenant")
     .option(
       "--keep-archive",
-      "keep archive_command and the other archiving parameters, unless the file sets them",
+      "keep archive_command and the other archiving parameters, unless the file sets them (the default)",
     )
+    .option("--no-keep-archive", "remove the archiving parameters that the file leaves out")
     .option(...RESTART_OPTION)
     .option(...YES_OPTION)
     .option("--if-generation <number>", "only if the spec still has this version", positiveInteger)
@@ -44,7 +45,8 @@ Examples:
       const client = await openClient(ports, options);
       const spec = await specForConnectedCluster(ports, client, file);
       const isDryRun = options.dryRun === true;
-      const put = (dryRun: true | undefined) => sendSpec(client, spec, { ...options, dryRun });
+      const keepArchive = options.keepArchive === false ? undefined : true;
+      const put = (dryRun: true | undefined) => sendSpec(client, spec, { ...options, keepArchive, dryRun });
       if (!isDryRun) await warnOfDropsAndDisconnects(ports, options, () => put(true));
       const shouldRestart = options.restart === true && !isDryRun;
       if (shouldRestart) await warnOfRestart(ports, options);

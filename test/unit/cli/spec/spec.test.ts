@@ -69,21 +69,19 @@ describe("a file of all settings", () => {
     expect(member.fake.state?.spec.postgres?.parameters?.cluster).toEqual({ "app.tenant": "7" });
   });
 
-  test("ends archiving by leaving it out, unless it is told to keep it", async () => {
+  test("keeps the archiving that it leaves out, unless it is told to end it", async () => {
     const cluster = () => member.fake.state?.spec.postgres?.parameters?.cluster;
     const { state } = member.fake;
     const postgres = { parameters: { cluster: { archive_command: "put %p" } } };
     member.fake.state = state && { ...state, spec: { ...state.spec, postgres } };
     await writeFile(file, "postgres: {parameters: {cluster: {work_mem: 64MB}}}\n");
-    expect((await guacamole(["apply", "-f", file, "--keep-archive"])).code).toBe(0);
+    expect((await guacamole(["apply", "-f", file])).code).toBe(0);
     expect(cluster()).toEqual({ archive_command: "put %p", work_mem: "64MB" });
     expect((await guacamole(["apply", "-f", file, "--keep-archive", "--dry-run"])).code).toBe(0);
     const other = `${file}.library`;
     await writeFile(other, "postgres: {parameters: {primary: {archive_library: basic_archive}}}\n");
-    expect((await guacamole(["apply", "-f", other, "--keep-archive"])).err).toContain(
-      wording("both-archive-command-and"),
-    );
-    expect((await guacamole(["apply", "-f", file])).code).toBe(0);
+    expect((await guacamole(["apply", "-f", other])).err).toContain(wording("both-archive-command-and"));
+    expect((await guacamole(["apply", "-f", file, "--no-keep-archive"])).code).toBe(0);
     expect(cluster()).toEqual({ work_mem: "64MB" });
   });
 
