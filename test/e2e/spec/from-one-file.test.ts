@@ -55,7 +55,7 @@ describeLife(
         [{ declared: { roles: { app: { settings: { work_mem: "much" } } } } }, "work_mem"],
       ];
       for (const [spec, cause] of wrong) {
-        const { exitCode, stderr } = await apply(life, { pooler: { mode: "session" }, ...spec });
+        const { exitCode, stderr } = await apply(life, { pooler: { poolSize: 30 }, ...spec });
         expect({ exitCode, stderr }).toMatchObject({ stderr: expect.stringContaining(cause) });
       }
       expect((await life.seenByAny())?.generation).toBe(1);
@@ -72,7 +72,7 @@ describeLife(
         placement: { preferredZone: "a" },
         postgres: { parameters: { cluster: PARAMETERS } },
         backups: { archive: { directory }, retention: { window: "14d" } },
-        pooler: { mode: "session" },
+        pooler: { poolSize: 30 },
         access: { rules: RULES },
         declared: {
           roles: { app: { login: true, password: { file: "password" } } },
