@@ -1,5 +1,8 @@
-/** The SQL procedures that find the users' code which a load runs, and refuse code whose meaning is in doubt. */
+/** The SQL procedures that find the users' code which a load runs. */
 import { LOAD_SCHEMA } from "./load-procedures.ts";
+
+/** Objects with a lower OID were created by `initdb`. */
+export const FIRST_NORMAL_OID = 16_384;
 
 /** An SQL condition for a row of `pg_proc` whose source is read under its caller's search path. */
 export const IS_PATHLESS = `pronamespace <> 'pg_catalog'::regnamespace AND prolang NOT IN (SELECT oid FROM pg_language WHERE lanname IN ('c', 'internal'))
@@ -28,47 +31,45 @@ CREATE FUNCTION ${LOAD_SCHEMA}.code_of_rows(target oid) RETURNS regprocedure[] L
     UNION ALL SELECT pg_attrdef.tableoid, oid FROM pg_attrdef JOIN pg_attribute ON (attrelid, attnum) = (adrelid, adnum) WHERE adrelid = target AND attgenerated <> ''
   ) AS parts (catalog, object)) AS listed (catalogs, objects) $$;
 
--- Fails if this code, or a function that it names, has a bare name whose meaning depends on the search path. A session may
--- set any path, so the application's is not known, and a wrong guess would build an index that misses rows. A function is in
--- doubt if any other schema has a different one of its name, and another object if the path itself has two.
--- A built-in is in doubt if a schema outside the path overloads it for a type that its caller takes, names or gets from a
--- function, or for a part of such a type, as citext does with =. Some keywords stand for an operator.
-CREATE PROCEDURE ${LOAD_SCHEMA}.require_clear_names(code regprocedure[], given_path text) LANGUAGE plpgsql AS $$
-DECLARE path oid[]; doubts text;
+-- Returns whether a function may be given an owner's search path, which it then has for every caller. It may not if the
+-- owner's own functions could thus run as another role: when it is SECURITY DEFINER, or when one that is could call it.
+CREATE FUNCTION ${LOAD_SCHEMA}.may_get_path(routine oid, owner name) RETURNS boolean LANGUAGE sql AS $$
+  SELECT NOT prosecdef AND (pg_has_role(owner, proowner, 'USAGE')
+    OR NOT EXISTS (SELECT FROM pg_proc WHERE prosecdef AND NOT pg_has_role(owner, proowner, 'USAGE'))
+    OR NOT EXISTS (SELECT FROM pg_proc WHERE oid >= ${FIRST_NORMAL_OID} AND pg_has_role(owner, proowner, 'MEMBER')))
+  FROM pg_proc WHERE oid = routine $$;
+
+-- Returns what an insertion computes and stores: each index with an expression or a predicate, and the generated columns as one.
+-- The functions are those that it calls and that come neither with PostgreSQL nor with an extension.
+CREATE FUNCTION ${LOAD_SCHEMA}.computed_in(target oid) RETURNS TABLE (name text, index oid, functions regprocedure[]) LANGUAGE sql AS $$
+  SELECT name, index, array_remove(array_agg(DISTINCT called.oid::regprocedure), NULL) FROM (
+    SELECT format('the index %I', relname), oid, pg_class.tableoid, oid FROM pg_index JOIN pg_class ON oid = indexrelid
+    WHERE indrelid = target AND indisvalid AND (indexprs IS NOT NULL OR indpred IS NOT NULL)
+    UNION ALL SELECT 'a generated column', NULL, pg_attrdef.tableoid, oid FROM pg_attrdef JOIN pg_attribute ON (attrelid, attnum) = (adrelid, adnum)
+    WHERE adrelid = target AND attgenerated = 's') AS parts (name, index, catalog, object)
+  LEFT JOIN pg_depend ON (classid, objid) = (catalog, object) AND refclassid IN ('pg_proc'::regclass, 'pg_operator'::regclass)
+  LEFT JOIN pg_operator ON (pg_operator.tableoid, pg_operator.oid) = (refclassid, refobjid)
+  LEFT JOIN pg_proc AS called ON called.oid = coalesce(oprcode::oid, refobjid) AND called.oid >= ${FIRST_NORMAL_OID}
+    AND NOT EXISTS (SELECT FROM pg_depend WHERE (classid, objid, deptype) = (called.tableoid, called.oid, 'e'))
+  GROUP BY name, index $$;
+
+-- Returns a fingerprint of each thing that the copy's check of a table rests on, and that the load takes from the cluster.
+-- The superuser's session hands its own custom settings on to the owner.
+CREATE FUNCTION ${LOAD_SCHEMA}.premises_of(target oid) RETURNS jsonb LANGUAGE sql SET timezone = 'UTC' AS $$
+  SELECT coalesce(jsonb_object_agg(premise, md5(state)), '{}')
+  FROM ${LOAD_SCHEMA}.computed_in(target), unnest(functions) AS called, pg_class, pg_get_userbyid(relowner) AS owner, LATERAL (
+    VALUES (format('%s in %s', called, name), pg_get_functiondef(called) || ${LOAD_SCHEMA}.may_get_path(called, owner)),
+      ('the owner', owner::text), ('the search path', ${LOAD_SCHEMA}.path_for(owner, relnamespace))
+    UNION ALL SELECT 'the setting ' || setting, '' FROM pg_db_role_setting, unnest(setconfig) AS setting WHERE split_part(setting, '=', 1) ~ '[.]'
+      AND (setrole = 0 OR pg_get_userbyid(setrole) = session_user) AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
+  ) AS premises (premise, state) WHERE pg_class.oid = target $$;
+
+-- Fails if the table has got something since the time of the copy that the copy could therefore not check.
+CREATE PROCEDURE ${LOAD_SCHEMA}.require_premises(target regclass, checked jsonb) LANGUAGE plpgsql AS $$
+DECLARE changed text := (SELECT string_agg(key, ', ' ORDER BY key) FROM jsonb_each(${LOAD_SCHEMA}.premises_of(target)) WHERE value IS DISTINCT FROM checked -> key);
 BEGIN
-  IF cardinality(code) = 0 THEN RETURN; END IF;
-  path := ARRAY(SELECT to_regnamespace(word[1]) FROM regexp_matches(given_path, '(?:"[^"]*")+|[^, ]+', 'g') AS word);
-  WITH RECURSIVE words (caller, word, is_bare) AS (
-    SELECT NULL::oid, lower(proname), false FROM pg_proc WHERE oid = ANY (code)
-    UNION SELECT pg_proc.oid, lower(btrim(token[2], '"')), token[1] IS NULL
-    FROM words JOIN pg_proc ON lower(proname) = word AND CASE WHEN caller IS NULL THEN pg_proc.oid = ANY (code) ELSE pronamespace = ANY (path) OR NOT is_bare END,
-      regexp_matches(prosrc, '(\\.)?("[^"]+"|\\w+|[-+*/<>=~!@#%^&|?]+)', 'g') AS token WHERE ${IS_PATHLESS}),
-  meanings (kind, name, schema, meaning) AS (
-    SELECT 'function', proname, pronamespace, array_agg((proargtypes, prosrc, proconfig, prosqlbody)::text ORDER BY proargtypes)::text FROM pg_proc
-    WHERE pronamespace::regnamespace::text !~ '^pg_' AND lower(proname) IN (SELECT word FROM words) GROUP BY proname, pronamespace
-    UNION ALL SELECT *, schema::text FROM (
-      SELECT 'type', typname, typnamespace FROM pg_type UNION ALL SELECT (oprleft, oprright)::text, oprname, oprnamespace FROM pg_operator
-      UNION ALL SELECT 'configuration', cfgname, cfgnamespace FROM pg_ts_config UNION ALL SELECT 'dictionary', dictname, dictnamespace FROM pg_ts_dict
-      UNION ALL SELECT 'collation', collname, collnamespace FROM pg_collation) AS others (kind, name, schema) WHERE schema = ANY (path)),
-  used_types (caller, type) AS (
-    SELECT caller, oid FROM words JOIN pg_type ON lower(typname) = word
-    UNION SELECT caller, unnest(coalesce(proallargtypes, proargtypes::oid[])) FROM words JOIN pg_proc ON oid = caller
-    UNION SELECT caller, unnest(prorettype || proallargtypes) FROM words JOIN pg_proc ON lower(proname) = word WHERE pronamespace = ANY (path) OR NOT is_bare
-    UNION SELECT caller, unnest(ARRAY[typbasetype, typelem] || ARRAY(
-      SELECT atttypid FROM pg_attribute WHERE attrelid = typrelid AND attnum > 0 UNION ALL SELECT rngsubtype FROM pg_range WHERE pg_type.oid IN (rngtypid, rngmultitypid)))
-    FROM used_types JOIN pg_type ON oid = type),
-  routines (name, schema, types) AS (
-    SELECT proname, pronamespace, proargtypes::oid[] FROM pg_proc UNION ALL SELECT oprname, oprnamespace, ARRAY[oprleft, oprright] FROM pg_operator),
-  doubtful (name, schemas, only_in) AS (
-    SELECT name, string_agg(schema::regnamespace::text, ', ' ORDER BY schema::regnamespace::text), NULL::oid FROM meanings
-    GROUP BY kind, name HAVING count(DISTINCT meaning) > 1 AND bool_or(schema = ANY (path))
-    UNION SELECT name, schema::regnamespace || ', pg_catalog', caller FROM used_types JOIN pg_type ON oid = type JOIN routines ON schema = typnamespace AND type = ANY (types)
-    WHERE caller IS NOT NULL AND schema <> ALL (array_remove(path, NULL) || 'pg_catalog'::regnamespace::oid) AND name IN (SELECT name FROM routines WHERE schema = 'pg_catalog'::regnamespace))
-  SELECT string_agg(DISTINCT format('%s names %s, which is in the schemas %s', caller::regprocedure, name, schemas), '; ') INTO doubts
-  FROM words JOIN doubtful ON is_bare AND caller = coalesce(only_in, caller) AND lower(name) = CASE
-    WHEN word IN ('in', 'case', 'nullif', 'distinct', '!=') THEN '=' WHEN word = 'like' THEN '~~' WHEN word = 'between' THEN '<=' ELSE word END;
-  IF doubts IS NOT NULL THEN
-    RAISE 'the result would depend on the search path: %', doubts USING HINT = 'If that function still exists, give it the path of the application '
-      'with ALTER FUNCTION ... SET search_path, and run this again. Otherwise repair by hand from the side tables or the dump.';
+  IF changed IS NOT NULL THEN
+    RAISE 'what the table % computes cannot be checked, because this is new or has changed since the time of the copy: %', target, changed
+      USING HINT = 'Take that change back and run this again, or repair by hand from the side tables or the dump.';
   END IF;
 END $$;`;

@@ -18,6 +18,7 @@ import {
   rowsOf,
   runScriptIn,
 } from "./ask-catalog.ts";
+import { checkComputed } from "./check-computed.ts";
 import { ROLLBACK_PREPARED_SQL } from "./check-copy.ts";
 import { SchemaDump } from "./dropped-definitions.ts";
 import {
@@ -133,7 +134,12 @@ async function offerTables(offering: Offering, open: OpenCopy, databaseOid: stri
   const commit = read.ok && read.value.databaseOid === databaseOid ? read.value : null;
   const inexact = (error: Error) => wholeTables(offering, error.message);
   const exact = commit && (await removedByTransaction(offering, commit, rowsFile).catch(inexact));
-  const { load, oldRows, doubt, omissions } = exact ?? (await removedSinceTarget(offering).catch(inexact));
+  const removed = exact ?? (await removedSinceTarget(offering).catch(inexact));
+  const checked =
+    removed.load && (await checkComputed(copy, removed.load).catch((error: Error) => err(error.message)));
+  const load = checked?.ok ? checked.value : null;
+  const { oldRows, doubt, omissions } =
+    checked?.ok === false ? { ...removed, doubt: checked.error, omissions: [] } : removed;
   const whyUnknown = read.ok ? "the commit after the target has changed none of these tables" : read.error;
   const lines = [
     ...(exact === null ? [`The transaction is not known: ${whyUnknown}.`] : []),
@@ -189,7 +195,9 @@ async function offerDatabase(offering: Offering): Promise<string[]> {
   await runScriptIn(copy.server, helper, `ALTER DATABASE ${interimName} RENAME TO ${name}`);
   if (entries instanceof Error) throw entries;
   const { load, omissions } = await removedWithDatabase(offering, entries);
-  const whole = defined(load, "a database is always loaded");
+  const checked = await checkComputed(copy, defined(load, "a database is always loaded"));
+  if (!checked.ok) throw new Error(checked.error);
+  const whole = checked.value;
   const otherDatabase = await otherDatabaseOf(live.server, copy.name);
   const script = databaseScript(context, whole, {
     ...{ name: copy.name, interimName, otherDatabase, creation: await dump.creationOf(entries) },

@@ -50,22 +50,18 @@ END $$;
 -- meanwhile. That code gets a search path of its own for this time, because with one for the definitions, another role's
 -- function in public could take the place of one of PostgreSQL's. Definitions without an expression get the path themselves.
 CREATE PROCEDURE ${LOAD_SCHEMA}.define(owner name, statements text, grants text[], home regnamespace, kind text, uses json, closed text[]) LANGUAGE plpgsql AS $$
-DECLARE routine regprocedure; left_pathless regprocedure[]; detail text; schemas text := nullif(array_to_string(closed, ', '), '');
+DECLARE routine regprocedure; detail text; schemas text := nullif(array_to_string(closed, ', '), '');
   code regprocedure[] := ARRAY(SELECT ${LOAD_SCHEMA}.code_behind(array_agg(classid), array_agg(objid)) FROM ${LOAD_SCHEMA}.objects_at(uses));
-  pathless regprocedure[] := ARRAY(SELECT oid FROM pg_proc WHERE oid = ANY (code) AND NOT prosecdef AND ${IS_PATHLESS});
+  pathless regprocedure[] := ARRAY(SELECT oid FROM pg_proc WHERE oid = ANY (code) AND ${LOAD_SCHEMA}.may_get_path(oid, owner) AND ${IS_PATHLESS});
 BEGIN
   IF schemas IS NOT NULL AND cardinality(code) = 0 THEN grants := grants || ('USAGE ON SCHEMA ' || schemas); END IF;
-  CALL ${LOAD_SCHEMA}.require_clear_names(pathless, ${LOAD_SCHEMA}.path_for(owner, home));
   -- Attaching a partition checks its parent's foreign keys, as the owner of the table that they refer to.
   IF kind = 'partitions' AND EXISTS (SELECT FROM pg_constraint JOIN pg_class ON pg_class.oid = conrelid
     WHERE contype = 'f' AND relkind = 'p' AND pg_has_role(owner, relowner, 'USAGE') AND ${LOAD_SCHEMA}.is_of_others(confrelid, owner)) THEN home := NULL; END IF;
-  -- A SECURITY DEFINER function gets no path, because the owner could then run code as its definer. Only an immutable function's result is stored.
-  left_pathless := ARRAY(SELECT oid FROM pg_proc WHERE oid = ANY (code) AND provolatile = 'i' AND (prosecdef OR home IS NULL) AND ${IS_PATHLESS});
-  CALL ${LOAD_SCHEMA}.require_clear_names(left_pathless, 'pg_temp');
   FOREACH routine IN ARRAY pathless LOOP
     EXECUTE format('ALTER FUNCTION %s SET search_path = %s', routine, CASE WHEN home IS NULL THEN 'pg_temp' ELSE ${LOAD_SCHEMA}.path_for(owner, home) END);
   END LOOP;
-  CALL ${LOAD_SCHEMA}.run_as(owner, statements, grants, CASE WHEN kind <> 'other' THEN home END);
+  CALL ${LOAD_SCHEMA}.run_as(owner, statements, grants, home, kind <> 'other');
   FOREACH routine IN ARRAY pathless LOOP
     EXECUTE format('ALTER FUNCTION %s RESET search_path', routine);
   END LOOP;

@@ -105,7 +105,9 @@ export class SchemaDump {
       const kind = isKey ? "foreign-keys" : isAttaching ? "partitions" : "other";
       const { uses = [], closed = [] } = isAttaching ? ofIndexes : (owner !== null && object) || {};
       const [table = entry] = isAttaching ? entry.needs.flatMap((need) => byId.get(need) ?? []) : [];
-      const schema = kind === "other" && uses.length === 0 ? null : (objectOf(table)?.schema ?? "public");
+      // Only what has a schema gets the owner's settings, which even an index without functions can read.
+      const isPlain = kind === "other" && uses.length === 0 && !isIndex(entry);
+      const schema = isPlain ? null : (objectOf(table)?.schema ?? "public");
       const shared = { owner, isBeforeRows: rank === 0, kind, schema, uses, closed } as const;
       // An entry with closed schemas runs alone, so that all that it uses exists when that is examined.
       const [key, last] = [JSON.stringify([shared, closed.length > 0 && entry.id]), groups.at(-1)];

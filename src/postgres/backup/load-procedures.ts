@@ -44,6 +44,17 @@ ${createPrivateSchema(ROWS_SCHEMA)}
 CREATE FUNCTION ${LOAD_SCHEMA}.execute(statements text) RETURNS boolean LANGUAGE plpgsql
   SET search_path = pg_catalog, pg_temp AS 'BEGIN EXECUTE statements; RETURN true; END';
 
+CREATE UNLOGGED TABLE ${LOAD_SCHEMA}.settings (owner name, rank int, name text, value text);
+
+-- Returns whether PostgreSQL accepts a setting, and takes it back. A login skips a setting that has become invalid.
+CREATE FUNCTION ${LOAD_SCHEMA}.try_setting(name text, value text) RETURNS boolean STRICT LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM set_config(name, value, true);
+  RAISE SQLSTATE 'GU003';
+EXCEPTION WHEN SQLSTATE 'GU003' THEN RETURN true;
+WHEN invalid_parameter_value OR invalid_name OR cant_change_runtime_param THEN RETURN false;
+END $$;
+
 -- Returns the search path for the functions of an owner's tables, which often rely on one: that of the owner's sessions,
 -- the tables' schema, and public. A superuser gets only the schemas that no ordinary role has a hand in.
 CREATE FUNCTION ${LOAD_SCHEMA}.path_for(owner name, home regnamespace) RETURNS text LANGUAGE sql AS $$
@@ -68,14 +79,17 @@ CREATE FUNCTION ${LOAD_SCHEMA}.is_of_others(target regclass, owner name) RETURNS
 -- Runs statements with the privileges of an owner. They run within a REFRESH, because PostgreSQL then forbids
 -- all that would outlast a SECURITY DEFINER function, such as a cursor WITH HOLD. A new role stands in for
 -- the owner, so that no default privileges apply to what the statements create, and the grants end with it.
--- With a home, they get the search path of path_for, so they must not call a function or an operator by its bare name.
--- A foreign key is checked as the owner of the table that it refers to, who must not run under another role's path.
-CREATE PROCEDURE ${LOAD_SCHEMA}.run_as(owner name, statements text, grants text[] = '{}', home regnamespace = NULL) LANGUAGE plpgsql AS $$
+-- With a home, they get those of the owner's settings that any role may set, until the REFRESH ends. Unless has_path
+-- is false, they get the search path of path_for too, and must not call a function or an operator by its bare name.
+-- A foreign key is checked as the owner of the table that it refers to, who must not run under another role's settings.
+CREATE PROCEDURE ${LOAD_SCHEMA}.run_as(owner name, statements text, grants text[] = '{}', home regnamespace = NULL, has_path boolean = true) LANGUAGE plpgsql AS $$
 DECLARE stand_in name := 'guacamole_owner_' || pg_backend_pid(); privilege text;
 BEGIN
   IF home IS NOT NULL AND NOT EXISTS (SELECT FROM unnest(grants) AS granted
     WHERE ${LOAD_SCHEMA}.is_of_others(substring(granted FROM '^REFERENCES ON (.*)')::regclass, owner)) THEN
-    statements := format('SET search_path = %s; %s', ${LOAD_SCHEMA}.path_for(owner, home), statements);
+    IF has_path THEN statements := format('SET search_path = %s; %s', ${LOAD_SCHEMA}.path_for(owner, home), statements); END IF;
+    SELECT concat(string_agg(format('SELECT set_config(%L, %L, false); ', name, value), '' ORDER BY rank), statements) INTO statements
+    FROM ${LOAD_SCHEMA}.settings WHERE settings.owner = run_as.owner AND name NOT IN (SELECT lower(name) FROM pg_settings WHERE context <> 'user');
   END IF;
   EXECUTE format('CREATE ROLE %I %s IN ROLE %I', stand_in, (SELECT 'SUPERUSER' FROM pg_roles WHERE rolname = owner AND rolsuper), owner);
   FOREACH privilege IN ARRAY grants || ARRAY['USAGE ON SCHEMA ${LOAD_SCHEMA}', 'EXECUTE ON FUNCTION ${LOAD_SCHEMA}.execute', 'USAGE, CREATE ON SCHEMA ${ROWS_SCHEMA}'] LOOP
@@ -178,7 +192,6 @@ DECLARE owner name; home oid; names text; casts text; insertion text; detail tex
   is_listing boolean := current_setting('${LISTING_SETTING}');
 BEGIN
   SELECT pg_get_userbyid(relowner), relnamespace INTO owner, home FROM pg_class WHERE oid = target;
-  CALL ${LOAD_SCHEMA}.require_clear_names(${LOAD_SCHEMA}.code_of_rows(target), ${LOAD_SCHEMA}.path_for(owner, home));
   SELECT string_agg(quote_ident(attname), ', '), string_agg(format('%I::%s', attname, format_type(typed.atttypid, typed.atttypmod)), ', ')
   INTO names, casts FROM pg_attribute AS typed JOIN pg_attribute AS raw USING (attname)
   WHERE typed.attrelid = target AND raw.attrelid = staged AND raw.attnum > 0;

@@ -5,11 +5,12 @@
 import { quoteConninfoValue } from "../../cluster/conninfo-value.ts";
 import { quoteSqlIdentifier, quoteSqlLiteral } from "../quote-sql.ts";
 import { programSessionSettings } from "../session-settings.ts";
+import type { CheckedLoad } from "./check-computed.ts";
 import { CODE_PROCEDURES } from "./code-procedures.ts";
 import { CONFLICT_PROCEDURES } from "./conflict-procedures.ts";
 import { defineProcedures, WAYS_OUT_FOR_DATABASE, WAYS_OUT_FOR_TABLES } from "./define-procedures.ts";
 import type { Definitions } from "./dropped-definitions.ts";
-import type { Load, TableRows } from "./find-removed.ts";
+import type { TableRows } from "./find-removed.ts";
 import {
   createPrivateSchema,
   INSERT_PROCEDURES,
@@ -19,6 +20,7 @@ import {
   OWNER_PROCEDURES,
   ROWS_SCHEMA,
 } from "./load-procedures.ts";
+import { useSettingsScript } from "./owner-settings.ts";
 import { sequenceValuesScript } from "./removed-queries.ts";
 
 export interface ScriptContext {
@@ -73,7 +75,7 @@ export function sessionPreamble(major: number): string {
 /** Returns the script that brings tables and their rows back in one transaction. */
 export function loadScript(
   context: ScriptContext,
-  load: Load,
+  load: CheckedLoad,
   transaction: { readonly xid: number; readonly removedFiles: ReadonlyMap<number, unknown> } | null,
 ): string {
   const existing = load.tables.filter(({ isDropped }) => !isDropped);
@@ -156,7 +158,7 @@ export interface DatabaseLoad extends Record<"name" | "interimName" | "otherData
  * Returns the script that brings a database back. It gets its name only when it is whole. A database that has
  * taken the name is renamed if it has no tables, and is otherwise left alone.
  */
-export function databaseScript(context: ScriptContext, load: Load, database: DatabaseLoad): string {
+export function databaseScript(context: ScriptContext, load: CheckedLoad, database: DatabaseLoad): string {
   const { name, interimName, otherDatabase } = database;
   const [identifier, literal] = [quoteSqlIdentifier(name), quoteSqlLiteral(name)];
   const connect = (to: string) =>
@@ -227,9 +229,10 @@ function transfer({ encoding }: ScriptContext, table: TableRows, into: string, c
 }
 
 /** A table that still exists is named by its OID, because it may have been renamed. */
+const targetOf = (table: TableRows) => (table.isDropped ? quoteSqlLiteral(table.name) : `${table.oid}::oid`);
+
 function insert(table: TableRows): string {
-  const target = table.isDropped ? quoteSqlLiteral(table.name) : `${table.oid}::oid`;
-  return `CALL ${LOAD_SCHEMA}.insert_rows(${target}, '${stagedName(table)}');`;
+  return `CALL ${LOAD_SCHEMA}.insert_rows(${targetOf(table)}, '${stagedName(table)}');`;
 }
 
 /**
@@ -238,7 +241,7 @@ function insert(table: TableRows): string {
  */
 function withDefinitions(
   { token }: ScriptContext,
-  load: Load,
+  load: CheckedLoad,
   rows: readonly Part[],
   listing: readonly Part[] = [],
 ): readonly Part[] {
@@ -261,7 +264,10 @@ function withDefinitions(
   // Attaching a partition checks the foreign keys that it inherits, so their conflicts are listed before that.
   const attachingAt = afterRows.findIndex(({ kind }) => kind === "partitions");
   const inherited = load.inheritedListings;
+  const requirePremises = (table: TableRows) =>
+    `CALL ${LOAD_SCHEMA}.require_premises(${targetOf(table)}, ${quoteSqlLiteral(load.premises.get(table.oid) ?? "{}")});`;
   return [
+    useSettingsScript(load.settings),
     ...load.schemas,
     ...load.definitions.filter(({ isBeforeRows }) => isBeforeRows).map(run),
     ...rows,
@@ -274,6 +280,8 @@ function withDefinitions(
       run(each),
     ]),
     ...(keysAt < 0 ? listing : []),
+    // This comes last, because a partition gets its parent's later indexes when it is attached.
+    ...load.tables.map(requirePremises),
   ];
 }
 

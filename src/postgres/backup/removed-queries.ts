@@ -1,6 +1,8 @@
 /** The SQL with which a temporary copy says what a transaction has removed from it. */
 import { quoteSqlLiteral } from "../quote-sql.ts";
+import { CODE_PROCEDURES, FIRST_NORMAL_OID } from "./code-procedures.ts";
 import { COLUMNS_FINGERPRINT, LOAD_SCHEMA, OWNER_PROCEDURES } from "./load-procedures.ts";
+import { READ_SETTINGS_SCRIPT } from "./owner-settings.ts";
 
 /** A table of the copy. Names are quoted as in SQL, except for `shortName` and `owner`. */
 export interface OldTable extends Record<"name" | "shortName" | "schema" | "owner" | "fingerprint", string> {
@@ -54,8 +56,6 @@ export interface DroppedObject {
 /** A dropped schema, with the statements that create it and the OIDs of its extensions. */
 export type DroppedSchema = Record<"name" | "sql", string> & { readonly extensions: readonly number[] };
 
-/** Objects with a lower OID were created by `initdb`. */
-const FIRST_NORMAL_OID = 16_384;
 export const [CHANGED, DROPPED] = [`${LOAD_SCHEMA}.changed`, `${LOAD_SCHEMA}.dropped`];
 
 /**
@@ -63,6 +63,8 @@ export const [CHANGED, DROPPED] = [`${LOAD_SCHEMA}.changed`, `${LOAD_SCHEMA}.dro
  * `dropped` gets the objects that it dropped.
  */
 export const SET_UP_SCRIPT = `${OWNER_PROCEDURES}
+  ${CODE_PROCEDURES}
+  ${READ_SETTINGS_SCRIPT}
   CREATE UNLOGGED TABLE ${CHANGED} (file oid, tid tid, is_deleted boolean);
   CREATE INDEX ON ${CHANGED} (file);
   GRANT SELECT ON ${CHANGED} TO PUBLIC;

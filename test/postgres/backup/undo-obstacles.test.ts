@@ -1,17 +1,17 @@
 /** An undo gives no code more privileges, and each refusal has a hint that works when it is followed as printed. */
-import { beforeAll, describe, expect, test } from "bun:test";
-import { join } from "node:path";
+import { describe, expect, test } from "bun:test";
 import { defined } from "../../../src/base/assert.ts";
 import { RehearsedServer } from "../../support/backup/rehearsed-server.ts";
-import { WAIT_MS_MAX } from "../../support/limits.ts";
+import { undoOn } from "../../support/backup/undo.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
-import { until, untilTrue } from "../../support/until.ts";
+import { untilTrue } from "../../support/until.ts";
 
-/** The function `probe` fails if it runs in a load with a privilege that the role `tenant` lacks. */
+/** The function `probe` fails if it runs in a load with a privilege that the role `tenant` lacks, unless a role `trusted` exists. */
 const SET_UP = `CREATE ROLE tenant; CREATE ROLE neighbour; GRANT CREATE ON SCHEMA public TO tenant, neighbour;
   CREATE SCHEMA closed; CREATE EXTENSION citext SCHEMA closed; CREATE EXTENSION pg_trgm SCHEMA closed; SET ROLE tenant;
   CREATE FUNCTION probe(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN
-    IF current_setting('session_replication_role') = 'replica' AND (has_schema_privilege('closed', 'USAGE') OR has_tablespace_privilege('fast', 'CREATE'))
+    IF current_setting('session_replication_role') = 'replica' AND to_regrole('trusted') IS NULL
+      AND (has_schema_privilege('closed', 'USAGE') OR has_tablespace_privilege('fast', 'CREATE'))
       THEN RAISE 'ran with more privileges'; END IF;
     RETURN n; END $$;
   CREATE FUNCTION fired() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM public.probe(1); RETURN NEW; END $$;
@@ -20,71 +20,7 @@ const SET_UP = `CREATE ROLE tenant; CREATE ROLE neighbour; GRANT CREATE ON SCHEM
 
 describe.each([...postgresMajors()])("obstacles to an undo on PostgreSQL $major", (installation) => {
   const m1 = new RehearsedServer(installation, "pg_basebackup", { wal_level: "logical" });
-  let base: Awaited<ReturnType<RehearsedServer["request"]>>;
-
-  beforeAll(async () => {
-    m1.sql(SET_UP);
-    base = await m1.request();
-  });
-
-  const untilDone = () =>
-    until("the search or the copy is ready", async () => {
-      const answer = await m1.server.respond({ kind: "describe-look-back" });
-      const report = answer.ok && "report" in answer ? answer.report : null;
-      return report !== null && ["open", "succeeded", "failed"].includes(report.phase) ? report : null;
-    });
-
-  function shell(line: string) {
-    const script = `sudo() { shift 2; "$@"; }; { ${line}; } 2>&1; echo "exit $?"`;
-    return `${Bun.spawnSync(["bash", "-c", script]).stdout}`.trim();
-  }
-
-  /** Runs the mistake and the later statements, and opens a copy from just before the mistake. */
-  async function openAfter(...statements: readonly string[]) {
-    const sinceMs = Math.ceil(Number(m1.sql("SELECT extract(epoch FROM clock_timestamp()) * 1000")));
-    m1.sql(...statements);
-    const { source, restoreCommand, backup } = base;
-    const shared = { restoreCommand, history: defined(base.history, "the request has a history") };
-    const search = { ...shared, oldestWal: backup.startWal, sinceMs, untilMs: 2 ** 50, minRows: 1 };
-    await m1.server.ask({ kind: "begin-look-back", operationId: crypto.randomUUID(), search });
-    const { toLsn, database } = defined((await untilDone()).found?.changes[0], "the mistake was found");
-    const copy = {
-      ...{ ...shared, source, database, table: null, addresses: [], bytes: backup.bytes, forMs: WAIT_MS_MAX },
-      target: { kind: "lsn", value: toLsn } as const,
-    };
-    await m1.server.ask({ kind: "begin-look-back", operationId: crypto.randomUUID(), copy });
-    const { instructions, message } = await untilDone();
-    const text = defined(instructions, message).join("\n");
-    return {
-      text,
-      run(script = "load.sh", argument = "") {
-        const line = defined(
-          instructions?.find((each) => each.includes(`/${script} | `)),
-          text,
-        );
-        return shell(line.replace(`/${script} `, `/${script} ${argument} `));
-      },
-      async [Symbol.asyncDispose]() {
-        await m1.server.respond({ kind: "close-look-back" });
-      },
-    };
-  }
-
-  const client = (program: string) =>
-    `${join(installation.binDirectory, program)} -h ${m1.server.socketDirectory} -p ${m1.server.port} -U postgres`;
-  const dump = () => shell(`${client("pg_dump")} postgres`).replace(/^\\\w.*$/gm, "");
-
-  /** Expects that each mistake is undone, so that a dump is the same as before. */
-  async function expectUndone(...mistakes: readonly string[]): Promise<string> {
-    const [before, texts] = [dump(), [] as string[]];
-    for (const mistake of mistakes) {
-      await using copy = await openAfter(mistake);
-      expect(copy.run()).toEndWith("exit 0");
-      expect(dump()).toBe(before);
-      texts.push(copy.text);
-    }
-    return texts.join("\n");
-  }
+  const { shell, client, dump, openAfter, expectUndone } = undoOn(m1, installation, SET_UP);
 
   test("tablespaces and closed types come back, and the owner's code gets no privilege on them", async () => {
     m1.sql(`CREATE TABLE cold (id int PRIMARY KEY USING INDEX TABLESPACE fast DEFAULT probe(1) CHECK (probe(id) > 0),
@@ -120,10 +56,9 @@ describe.each([...postgresMajors()])("obstacles to an undo on PostgreSQL $major"
       m1.sql(grant);
       // The probe shows that the refusal was needed.
       expect(copy.run()).toContain("ran with more privileges");
-      const probe = m1.sql("SELECT pg_get_functiondef('probe'::regproc)");
-      m1.sql(probe.replace("'replica'", "'never'"));
+      m1.sql("CREATE ROLE trusted");
       expect(copy.run()).toEndWith("exit 0");
-      m1.sql(revoke, probe, "DROP TABLE risky");
+      m1.sql(revoke, "DROP ROLE trusted; DROP TABLE risky");
     },
   );
 
@@ -177,25 +112,6 @@ describe.each([...postgresMajors()])("obstacles to an undo on PostgreSQL $major"
     m1.sql("DROP SCHEMA own, lent CASCADE");
   });
 
-  test("a name with two meanings is refused until its function has a path, and the owner's schema is searched", async () => {
-    const folding = (name: string, body: string) =>
-      `CREATE OR REPLACE FUNCTION ${name}(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT ${body}($1)'`;
-    m1.sql(`CREATE SCHEMA neighbour AUTHORIZATION neighbour; SET ROLE neighbour; ${folding("neighbour.norm", "lower")};
-      ${folding("public.fold", "neighbour.norm")}; CREATE TABLE public.names AS SELECT 'Ab' AS name; CREATE INDEX ON names (fold(name));
-      ${folding("public.fold", "norm")}`);
-    const mistake = "SET ROLE neighbour; DELETE FROM names";
-    await expectUndone(mistake);
-    m1.sql(folding("public.norm", "upper"));
-    for (const each of [mistake, "DROP TABLE names"]) {
-      await using copy = await openAfter(each);
-      expect(copy.run()).toContain("public.fold(text) names norm, which is in the schemas neighbour, public");
-      m1.sql("ALTER FUNCTION fold SET search_path = neighbour, public");
-      expect(copy.run()).toEndWith("exit 0");
-      m1.sql("ALTER FUNCTION fold RESET search_path");
-    }
-    m1.sql("DROP SCHEMA neighbour CASCADE; DROP TABLE names");
-  });
-
   test("a name with two meanings is no obstacle in code whose result is not stored", async () => {
     m1.sql(`CREATE SCHEMA shop AUTHORIZATION tenant; SET ROLE tenant; CREATE TABLE public.members (id int); SET search_path = shop;
       CREATE TABLE members (id int); CREATE FUNCTION newest() RETURNS int STABLE LANGUAGE sql AS 'SELECT max(id) FROM members';
@@ -203,77 +119,6 @@ describe.each([...postgresMajors()])("obstacles to an undo on PostgreSQL $major"
       CREATE VIEW latest AS SELECT newest(); INSERT INTO members VALUES (1); INSERT INTO carts DEFAULT VALUES`);
     await expectUndone("DELETE FROM shop.carts", "DROP SCHEMA shop CASCADE");
     m1.sql("DROP SCHEMA shop CASCADE; DROP TABLE members");
-  });
-
-  test.each(["$1 = 'ab'", "$1 LIKE 'a%'", "strpos($1, 'ab') > 0"])(
-    "a built-in does not take the place of an extension's overload in %s",
-    async (body) => {
-      m1.sql(`DROP TABLE IF EXISTS mails; SET search_path = public, closed;
-        CREATE OR REPLACE FUNCTION is_ab(citext) RETURNS boolean IMMUTABLE LANGUAGE sql AS $$ SELECT ${body} $$;
-        CREATE TABLE mails (name citext, found boolean GENERATED ALWAYS AS (is_ab(name)) STORED); INSERT INTO mails VALUES ('AB')`);
-      for (const mistake of ["DELETE FROM mails", "DROP TABLE mails"]) {
-        await using copy = await openAfter(mistake);
-        expect(copy.run()).toMatch(/is_ab.* names .*, which is in the schemas closed, pg_catalog/);
-        m1.sql("ALTER FUNCTION is_ab SET search_path = closed");
-        expect(copy.run()).toEndWith("exit 0");
-        expect(m1.sql("SELECT found FROM mails")).toBe("t");
-        m1.sql("ALTER FUNCTION is_ab RESET search_path");
-      }
-      m1.sql("DROP TABLE mails");
-    },
-  );
-
-  test.each([
-    ["a field", "closed.contact", "($1).mail", "ROW('AB')"],
-    ["a domain over a domain", "closed.work_mail", "$1", "'AB'"],
-    ["a function's result", "text", "public.as_mail($1)", "'AB'"],
-  ])("nor of one whose type is reached through %s", async (_, type, operand, value) => {
-    m1.sql(`SET search_path = public, closed; CREATE TYPE closed.contact AS (mail citext);
-      CREATE DOMAIN closed.mail_text AS citext; CREATE DOMAIN closed.work_mail AS mail_text;
-      CREATE FUNCTION as_mail(text) RETURNS citext IMMUTABLE LANGUAGE sql RETURN $1::citext;
-      CREATE FUNCTION has_ab(${type}) RETURNS boolean IMMUTABLE LANGUAGE sql AS $$ SELECT ${operand} = 'ab' $$;
-      CREATE TABLE mails (name ${type}, found boolean GENERATED ALWAYS AS (has_ab(name)) STORED); INSERT INTO mails VALUES (${value})`);
-    await using copy = await openAfter("DELETE FROM mails");
-    expect(copy.run()).toMatch(/has_ab.* names =, which is in the schemas closed, pg_catalog/);
-    m1.sql("ALTER FUNCTION has_ab SET search_path = closed");
-    expect(copy.run()).toEndWith("exit 0");
-    expect(m1.sql("SELECT found FROM mails")).toBe("t");
-    m1.sql(
-      `DROP TABLE mails; DROP FUNCTION has_ab, as_mail; DROP TYPE closed.contact, closed.mail_text CASCADE`,
-    );
-  });
-
-  test("an overload counts for a function's own OUT parameters, and not for unrelated functions", async () => {
-    m1.sql(`SET search_path = public, closed;
-      CREATE FUNCTION compared(text, OUT mail citext, OUT ok boolean) IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN mail := $1; ok := mail = 'ab'; END $$;
-      CREATE FUNCTION is_ok(text) RETURNS boolean IMMUTABLE LANGUAGE sql AS 'SELECT (public.compared($1)).ok';
-      CREATE FUNCTION to_mail(text) RETURNS citext IMMUTABLE LANGUAGE sql RETURN $1::citext;
-      CREATE FUNCTION is_one(int) RETURNS boolean IMMUTABLE LANGUAGE sql AS 'SELECT $1 = 1';
-      CREATE TABLE mails (name text, id int, found boolean GENERATED ALWAYS AS (is_ok(name)) STORED,
-        mail citext GENERATED ALWAYS AS (to_mail(name)) STORED, one boolean GENERATED ALWAYS AS (is_one(id)) STORED);
-      INSERT INTO mails VALUES ('AB', 1)`);
-    await using copy = await openAfter("DELETE FROM mails");
-    expect(copy.run()).toMatch(/compared.* names =, which is in the schemas closed, pg_catalog/);
-    m1.sql("ALTER FUNCTION compared SET search_path = closed");
-    expect(copy.run()).toEndWith("exit 0");
-    expect(m1.sql("SELECT found AND one FROM mails")).toBe("t");
-    m1.sql("DROP TABLE mails; DROP FUNCTION compared, is_ok, to_mail, is_one");
-  });
-
-  test("an index on a SECURITY DEFINER function, which gets no path, is not built with another operator", async () => {
-    m1.sql(`CREATE SCHEMA mail; ALTER EXTENSION citext SET SCHEMA mail; SET search_path = mail;
-      CREATE FUNCTION is_ab(citext) RETURNS boolean IMMUTABLE SECURITY DEFINER LANGUAGE sql AS $$ SELECT $1 = 'ab' $$;
-      CREATE FUNCTION reader() RETURNS boolean STABLE SECURITY DEFINER LANGUAGE sql AS $$ SELECT user::citext = 'ab' $$;
-      CREATE TABLE mails (name citext); CREATE INDEX ON mails (is_ab(name)); INSERT INTO mails VALUES ('AB');
-      CREATE POLICY readers ON mails USING (reader())`);
-    await using copy = await openAfter("DROP TABLE mail.mails");
-    expect(copy.run()).toMatch(/is_ab.* names =, which is in the schemas mail, pg_catalog/);
-    m1.sql("ALTER FUNCTION mail.is_ab SET search_path = mail");
-    expect(copy.run()).toEndWith("exit 0");
-    expect(m1.sql("SET enable_seqscan = off; SELECT count(*) FROM mail.mails WHERE mail.is_ab(name)")).toBe(
-      "1",
-    );
-    m1.sql("ALTER EXTENSION citext SET SCHEMA closed; DROP SCHEMA mail CASCADE");
   });
 
   test("an overload is no obstacle if the function does not use it, or the path has it", async () => {
