@@ -24,6 +24,7 @@ import { plannedSettingsOf } from "../postgres/adopt/planned-settings.ts";
 import { usualConfigPaths } from "../postgres/adopt/released-config.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
 import { readSessionsAndSlots, readUnloggedTables } from "../postgres/failover/read-impact-facts.ts";
+import { endEarlierSessions } from "../postgres/kubernetes/end-earlier-sessions.ts";
 import { readCodeAuthors } from "../postgres/major-upgrade/code-authors.ts";
 import { hashSettings } from "../postgres/parameters/render-config.ts";
 import { readBackends } from "../postgres/pooler/backends.ts";
@@ -134,6 +135,7 @@ export interface MemberPostgres extends LocalPostgres {
   readonly origin: (deadlineMs: number) => Promise<DataOrigin>;
   readonly codeAuthors: (deadlineMs: number) => Promise<readonly string[]>;
   readonly endSessionsOf: (owners: SessionOwners, deadlineMs: number) => Promise<EndedSessions>;
+  readonly endEarlierSessions: (wallMs: number) => ReturnType<typeof endEarlierSessions>;
   readonly backupTool: ConfiguredBackupTool | null;
 }
 
@@ -179,6 +181,7 @@ export function createMemberPostgres(
     origin: (deadlineMs) => readInitdbOptions(server, probe.home, deadlineMs),
     codeAuthors: (deadlineMs) => readCodeAuthors(server, probe.home, deadlineMs),
     endSessionsOf: (owners, deadlineMs) => endSessionsOf(server, probe.home, owners, deadlineMs),
+    endEarlierSessions: (wallMs) => endEarlierSessions(server, probe.home, wallMs),
     settings: listenLocations.afterNextStart,
     hashSettings,
     isResponding: pingPostgres,

@@ -117,6 +117,8 @@ const SENTENCES = Object.entries({
   "founding.(needs-a-person|not-let-in|failed|.*revoked)":
     "The automatic setup of the cluster needs attention.",
   "kubernetes.(.*not-.*|spec-notices)": "A Kubernetes Service or the chart's settings need attention.",
+  "kubernetes.sessions-ended":
+    "This former primary has ended {ended} sessions, which may have come through the Service {service}.",
   "loop.failed": "The background task '{loop}' failed, and is retried.",
   "loop.recovered": "The background task '{loop}' works again.",
   "(not-removed|not-trimmed|(spare|file)-left|retention.failed)":

@@ -27,8 +27,6 @@ export interface LedgerOptions {
   /** The pause between two inserts of one writer. With 0 there is no pause. */
   readonly pauseMs: number;
   readonly clock: Clock;
-  /** The driver leaves a standby at once. An address that leads to changing servers needs that. */
-  readonly refusesStandbys?: true;
 }
 
 /** An acknowledged commit. */
@@ -293,7 +291,6 @@ function connect(options: LedgerOptions, server: LedgerServer): Sql {
     max: options.writers,
     // Clients on other hosts need TLS.
     ssl: "prefer",
-    ...(options.refusesStandbys ? { target_session_attrs: "primary" } : {}),
     connect_timeout: ANSWER_DEADLINE_MS / 1_000,
     backoff: () => 0.01,
     idle_timeout: 0,

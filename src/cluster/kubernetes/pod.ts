@@ -8,6 +8,11 @@ export interface PodStatus {
    * none is known.
    */
   readonly troubles?: readonly KubernetesProblem[];
+  /**
+   * True while the primary's Service may send writers to this pod. A former primary then still has to
+   * disconnect its clients. The previous release neither sends nor reads the field.
+   */
+  readonly mayGetWriters?: true;
 }
 
 export interface KubernetesProblem {

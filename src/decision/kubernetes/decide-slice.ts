@@ -85,15 +85,25 @@ function primaryEndpoints(view: SliceView, currentSlice: Slice): readonly SliceE
 }
 
 function standbyEndpoints(view: SliceView, currentSlice: Slice): readonly SliceEndpoint[] {
+  return standbysForReaders(view)
+    .flatMap(({ id }) => endpointOf(view, id, currentSlice))
+    .toSorted((one, other) => (one.name < other.name ? -1 : 1));
+}
+
+/** Returns the members that belong in the standbys' Service. */
+export function standbysForReaders(view: ObservationView): readonly Member[] {
   const { reign, members } = view.state;
   // No standby streams while the primary changes, but the standbys stay listed so that readers can continue.
   const isPrimaryChanging = reign !== null && (reign.fence !== null || reign.lineage === null);
   const shouldGetReaders = (member: Member) =>
     member.id !== reign?.primaryId && servesReaders(view, member, isPrimaryChanging);
-  return members
-    .filter(shouldGetReaders)
-    .flatMap(({ id }) => endpointOf(view, id, currentSlice))
-    .toSorted((one, other) => (one.name < other.name ? -1 : 1));
+  const serving = members.filter(shouldGetReaders);
+  // A former primary that still has to disconnect its clients gets readers only if no other standby serves
+  // them. To connect again once is better for them than to find no server.
+  const undisturbed = serving.filter(
+    ({ id }) => view.observations.get(id)?.status.pod?.mayGetWriters !== true,
+  );
+  return undisturbed.length > 0 ? undisturbed : serving;
 }
 
 /**
