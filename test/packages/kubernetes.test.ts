@@ -122,7 +122,7 @@ describeStory(
         host: "127.0.0.1",
         port: story.service("orders-primary").port,
       };
-      await story.writeTo([service], { refusesStandbys: true });
+      await story.writeTo([service]);
       await settle(story);
       expect(await query(story.service("orders-primary"), "SHOW work_mem")).toBe("5MB");
       expect(await query(story.service("orders-standbys"), "SELECT pg_is_in_recovery()")).toBe(true);

@@ -181,6 +181,7 @@ export function postgresOf(name: string, clock: CountingClock): MemberPostgres {
     usage: () => Promise.reject(new Error("nobody asks at rest")),
     codeAuthors: async () => [],
     endSessionsOf: async () => ({ isKnown: true, ended: 0, left: 0 }),
+    endEarlierSessions: () => Promise.reject(new Error("no primary changes at rest")),
     idleAmong: async () => [],
     idAges: async () => {
       clock.count("SQL idAges");

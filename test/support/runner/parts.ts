@@ -274,6 +274,7 @@ const CROSS_PARTS = {
   // The one story of `kubelet-cluster` cannot be cut, and takes half an hour of one core.
   kubernetes: [
     ...filesIn(PACKAGES, "kubelet-cluster", "kubelet", "kubernetes-checks"),
+    ...e2e("stray-writers"),
     // The pods share the weight of one cgroup, while Linux gives that weight to each session of another test. Beside those, a primary starves and is replaced.
     { path: `${PACKAGES}/kubernetes.test.ts`, needsAllCores: true },
   ],

@@ -73,6 +73,14 @@ test("the standbys' slice has those that serve readers, and never the primary", 
     expect(decided("standbys", EMPTY, { seen: { ...SEEN, m3 } })).toEqual(["ip2"]);
 });
 
+test("the standbys' slice has a former primary that may get writers only if no other standby serves", () => {
+  const former = (ip: string) => inPod(ip, standby(), { pod: { ip, mayGetWriters: true } });
+  const listedWith = (m3: Seen) => decided("standbys", EMPTY, { seen: { ...SEEN, m2: former("ip2"), m3 } });
+  expect(listedWith(SEEN.m3)).toEqual(["ip3"]);
+  expect(listedWith({ ...SEEN.m3, silentMs: 9_000 })).toEqual(["ip2"]);
+  expect(listedWith(former("ip3"))).toEqual(["ip2", "ip3"]);
+});
+
 describe("a cluster that is to shrink", () => {
   const pods = [1, 2, 3, 4, 5].map((number) => member(`m${number}`, { name: `db-${number - 1}` }));
   const step = (extra: Partial<ClusterState>) =>
