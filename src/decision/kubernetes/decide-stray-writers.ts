@@ -32,7 +32,7 @@ export interface SliceAbsence {
 export const NO_ABSENCE: SliceAbsence = { absentMs: 0, seenAtMs: null };
 
 /**
- * Adds a read of the primary's slice. The time around a failed read does not count, because Kubernetes' nodes
+ * Adds a read of the primary's slice. The time around a failed read does not count, because kube-proxy
  * may not have reached the API either.
  * @param slice null if the read has failed.
  */
