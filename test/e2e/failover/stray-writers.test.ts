@@ -138,7 +138,10 @@ describeLife(
       await life.cluster.killMemberProcess(former);
       expect(await dump.ask(WRITE)).toBe(READ_ONLY_ERROR);
       await life.cluster.start(former);
-      await life.until("its session is ended", async () => (await dump.ask("SELECT 1")) === "disconnected");
+      await life.until(
+        "a new session has replaced the failed one",
+        async () => (await dump.ask("SELECT 1")) === "1",
+      );
       const others = readers.slice(1);
       expect(await withSessions(others.map(({ reader }) => reader))).toEqual(others);
     });
