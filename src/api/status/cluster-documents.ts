@@ -174,7 +174,7 @@ export const EmptyUnloggedSchema = t.Boolean({
 
 export const DurabilityChoiceSchema = t.Union([t.Literal("quorum"), t.Literal("async")], {
   description:
-    "The replication mode after a takeover. Default: the server's present mode if it has standbys, otherwise the cluster's",
+    "The replication mode after a takeover. Required if the server replicates asynchronously. Default: the server's synchronous mode, or the cluster's if the server has no standby",
 });
 
 export const InitializeRequestSchema = t.Object(

@@ -6,7 +6,7 @@ import { withoutControls } from "./render-table.ts";
 export function printError({ terminal }: CliPorts, error: CliError, isJson: boolean): void {
   if (isJson) {
     const problem = error.problem ?? {
-      detail: error.message,
+      detail: [error.message, ...error.furtherErrors].join(" "),
       ...(error.hint === null ? {} : { hint: error.hint }),
     };
     terminal.err(`${JSON.stringify(problem)}\n`);

@@ -1,6 +1,7 @@
 /**
  * The part of an adoption's plan that covers the replication mode. Commits keep waiting for as many standbys
- * as before. Where the former mode cannot be carried over, the operator has to choose one.
+ * as before. The operator has to choose a mode where the former one cannot be carried over, and where it is
+ * asynchronous: that is PostgreSQL's and Patroni's default, so it shows no consent to losing commits.
  */
 import { renderBytes } from "../../base/byte-size.ts";
 import { isSameJson } from "../../base/json-hash.ts";
@@ -15,6 +16,13 @@ import { isCascadedAfterAdoption } from "./upstreams-and-delays.ts";
 
 const MODE_CHOICES_TEXT =
   "'guacamole adopt --durability quorum' for synchronous replication, or '--durability async'";
+
+/** The refusal of an asynchronous server, followed by one line for what each choice costs. */
+const ASYNC_OBSTACLES = [
+  "Its replication is asynchronous, and guacamole fails over automatically. Choose a mode:",
+  "'--durability quorum' loses no commit in a failover, but each commit waits for a standby, and stalls while none streams.",
+  "'--durability async' makes no commit wait, but a failover can lose acknowledged commits.",
+];
 
 /** The replication mode that the server has before the adoption. */
 interface FormerDurability {
@@ -32,6 +40,8 @@ interface FormerDurability {
 export function planDurability(adoption: AdoptionInput): PlanPart {
   const former = formerDurabilityOf(adoption);
   const chosen = chosenDurabilityOf(adoption, former.durability);
+  if (chosen === null && former.durability?.mode === "async")
+    return { changes: commitLevelChanges(adoption), obstacles: ASYNC_OBSTACLES };
   const wantedDurability = chosen?.durability ?? former.durability ?? adoption.state.spec.durability;
   const syncCandidates = adoption.others.filter((host) => canBeSyncStandby(adoption, host));
   const hasTooFewStandbys =
@@ -72,7 +82,7 @@ export function planDurability(adoption: AdoptionInput): PlanPart {
 }
 
 const ASYNC_WARNING =
-  "A failover may lose commits, and a primary that reaches no majority of the members stops accepting writes. To have commits wait for a standby: 'guacamole adopt --durability quorum', or later 'guacamole topology set --durability quorum'.";
+  "A failover may lose commits, and a primary that reaches no majority of the members stops accepting writes.";
 
 function quorumWarnings(
   adoption: AdoptionInput,
@@ -118,13 +128,9 @@ function formerDurabilityOf(adoption: AdoptionInput): FormerDurability {
   if (patroniSync === null && namedSyncCount === 0) {
     if (standbyHosts(adoption).length === 0 && !replication.senders.some(({ isStandby }) => isStandby))
       return { durability: null, why: "from the spec, because this server has no standby", caveats: [] };
-    return dynamic === null
-      ? { durability: DEFAULT_ASYNC, why: "synchronous_standby_names is empty", caveats: [] }
-      : {
-          durability: { mode: "async", maxLagBytes: dynamic.maxLagBytes },
-          why: "from Patroni's synchronous_mode and maximum_lag_on_failover",
-          caveats: [],
-        };
+    const durability: Durability =
+      dynamic === null ? DEFAULT_ASYNC : { mode: "async", maxLagBytes: dynamic.maxLagBytes };
+    return { durability, why: "no commit waits for a standby", caveats: [] };
   }
   const nonMemberSyncStandbys = replication.senders.filter(
     (each) => each.isSynchronous && !adoption.others.some((host) => isStreamOf(host, primary, each)),

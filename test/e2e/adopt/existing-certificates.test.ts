@@ -37,6 +37,8 @@ async function planOf(life: ClusterLife): Promise<ExistingServerDocument | null>
     life.cluster.member("m1"),
     "adopt",
     "m1",
+    "--durability",
+    "quorum",
     "--dry-run",
     "--output",
     "json",
@@ -70,12 +72,12 @@ describeLife(
         async () =>
           (await planOf(life))?.obstacles.filter((each) => each.includes("client-ca-file")).length === 3,
       );
-      const { stdout } = await life.ask(m1, "adopt", "m1", "--dry-run");
+      const { stdout } = await life.ask(m1, "adopt", "m1", "--durability", "quorum", "--dry-run");
       for (const key of ALL_KEYS) expect(stdout).toContain(`${key} = "${fileOf(m2, key)}"`);
-      expect((await life.ask(m1, "adopt", "m1", "--yes")).exitCode).toBe(3);
+      expect((await life.ask(m1, "adopt", "m1", "--durability", "quorum", "--yes")).exitCode).toBe(3);
       for (const member of life.cluster.members) await switchTo(life, member, ALL_KEYS);
       await life.until("nothing is in the way", async () => (await planOf(life))?.obstacles.length === 0);
-      expect((await life.ask(m1, "adopt", "m1", "--dry-run")).stdout).toContain(
+      expect((await life.ask(m1, "adopt", "m1", "--durability", "quorum", "--dry-run")).stdout).toContain(
         wording("can-sign-for-every-role"),
       );
     });
@@ -92,7 +94,9 @@ describeLife(
           }
         });
         try {
-          expect(await life.ask(life.cluster.member("m1"), "adopt", "m1", "--yes")).toMatchObject({
+          expect(
+            await life.ask(life.cluster.member("m1"), "adopt", "m1", "--durability", "quorum", "--yes"),
+          ).toMatchObject({
             exitCode: 0,
           });
           await life.untilWhole();

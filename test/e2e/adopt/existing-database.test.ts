@@ -42,7 +42,16 @@ describeLife(
       expect(refused.exitCode).toBe(3);
       expect(refused.stderr).toContain("guacamole adopt");
       const look = async () => {
-        const shown = await life.ask(member, "adopt", "m1", "--dry-run", "--output", "json");
+        const shown = await life.ask(
+          member,
+          "adopt",
+          "m1",
+          "--durability",
+          "quorum",
+          "--dry-run",
+          "--output",
+          "json",
+        );
         expect(shown).toMatchObject({ exitCode: 0 });
         return JSON.parse(shown.stdout) as ExistingServerDocument;
       };
@@ -53,7 +62,7 @@ describeLife(
       expect(server.kept).toContainEqual({ name: "work_mem", value: "7MB" });
       expect(server.kept).toContainEqual({ name: "maintenance_work_mem", value: "77MB" });
       expect(server.replaced.map(({ name }) => name)).toContain("unix_socket_directories");
-      const unconfirmed = await life.ask(member, "adopt", "m1");
+      const unconfirmed = await life.ask(member, "adopt", "m1", "--durability", "quorum");
       expect(unconfirmed).toMatchObject({ exitCode: 2 });
       expect(life.cluster.postmasterPid(member)).toBe(postmaster);
     });
@@ -62,7 +71,7 @@ describeLife(
       "becomes the cluster's with its data, settings, rules and standby, though that one's host dies meanwhile",
       async (life) => {
         const member = life.cluster.member("m1");
-        const adopted = await life.ask(member, "adopt", "m1", "--yes");
+        const adopted = await life.ask(member, "adopt", "m1", "--durability", "quorum", "--yes");
         expect(adopted).toMatchObject({ exitCode: 0 });
         expect(adopted.stdout).toContain(wording("postgresql-on-is-cluster-primary", "m1"));
         const standby = life.cluster.member("m2");

@@ -165,7 +165,6 @@ for (const installation of postgresMajors().filter(({ major }) => major === 17))
 
       part("goes on feeding them after the takeover, with the rules of all its files", async (life) => {
         const [m1, , m3] = membersOf(life);
-        // The servers replicate asynchronously, and then a failover may lose rows.
         const adopted = await life.ask(m1, "adopt", "m1", "--yes", "--durability", "quorum");
         expect(adopted).toMatchObject({ exitCode: 0 });
         expect(adopted.stderr).toContain(
@@ -304,7 +303,7 @@ describeLife(
     part("ends its takeover with the reason why that one is left, and clones it as advised", async (life) => {
       const [m1, , m3] = membersOf(life);
       expect((await new PlainServers(life).plan(2)).obstacles).toEqual([]);
-      const adopted = await life.ask(m1, "adopt", "m1", "--yes");
+      const adopted = await life.ask(m1, "adopt", "m1", "--yes", "--durability", "async");
       expect(adopted).toMatchObject({ exitCode: 5 });
       expect(adopted.stderr).toMatch(
         regex`${wording("but-not-taken-over", wording("takeover-end-and-streams-to", "m2"), "m3", "is", "m3:")}.*${wording("does-not-have-its-newest")}.*${wording("to-have-it-cloned-stop")}`,
@@ -359,7 +358,7 @@ for (const installation of postgresMajors().filter(({ major }) => major === 15))
           expect.objectContaining({ member: "m2", subject: "slot changes", after: "dropped" }),
         );
 
-        const adopted = await life.ask(m1, "adopt", "m1", "--yes");
+        const adopted = await life.ask(m1, "adopt", "m1", "--yes", "--durability", "async");
         expect(adopted).toMatchObject({ exitCode: 5 });
         expect(adopted.stderr).toMatch(
           regex`${wording("not-taken-over", "m3", "is", "m3:")}.*${wording("does-not-have-its-newest")}`,

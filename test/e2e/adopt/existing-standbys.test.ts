@@ -1,4 +1,4 @@
-/** Standbys that were set up by hand stay asynchronous, and go on following each other, or late. */
+/** Standbys that were set up by hand stay asynchronous if the operator says so, and go on following each other, or late. */
 import { expect } from "bun:test";
 import { dirname } from "node:path";
 import { PlainServers } from "../../support/adopt/plain-servers.ts";
@@ -32,13 +32,27 @@ describeLife(
       plain.sql(m1, "CREATE TABLE recent AS SELECT 1 AS id");
       await life.form("orders");
       await life.until("the plan has the cascade", async () =>
-        (await plain.plan(3)).warnings.join().includes(wording("goes-on-following", "m3", "m2")),
+        (await plain.plan(3, "async")).warnings.join().includes(wording("goes-on-following", "m3", "m2")),
       );
-      expect((await plain.plan(3)).warnings.join()).toMatch(
+      expect((await plain.plan(3, "async")).warnings.join()).toMatch(
         regex`${wording("durability-is", "async")}.*${wording("goes-on-replaying-late", "m4", "1h")}`,
       );
 
-      expect(await life.ask(m1, "adopt", "m1", "--yes")).toMatchObject({ exitCode: 0 });
+      const postmaster = life.cluster.postmasterPid(m1);
+      const refused = await life.ask(m1, "adopt", "m1", "--yes");
+      expect(refused.exitCode).toBe(3);
+      expect(refused.stderr).toMatch(/^ {2}'--durability quorum' .*\n {2}'--durability async' .*$/m);
+      expect((await life.ask(m1, "adopt", "m1", "--yes", "--output", "json")).stderr).toContain(
+        "--durability",
+      );
+      await expect(
+        m1.api.post("/v1/cluster/initialize", { body: { method: "existing", primary: "m1" } }),
+      ).rejects.toThrow("'--durability async'");
+      expect(life.cluster.postmasterPid(m1)).toBe(postmaster);
+
+      expect(await life.ask(m1, "adopt", "m1", "--yes", "--durability", "async")).toMatchObject({
+        exitCode: 0,
+      });
       expect(await m1.api.get("/v1/topology")).toMatchObject({
         durability: { mode: "async" },
         members: [{}, {}, { configuredUpstream: "m2" }, { delay: { ms: 3_600_000 } }],

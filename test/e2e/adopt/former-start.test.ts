@@ -99,7 +99,9 @@ describeLife(
         startFormerServer(life, m2);
         await life.form("orders");
         expect((await planOf(life, m1)).obstacles).toEqual([]);
-        expect(await life.ask(m1, "adopt", "m1", "--yes")).toMatchObject({ exitCode: 0 });
+        expect(await life.ask(m1, "adopt", "m1", "--durability", "quorum", "--yes")).toMatchObject({
+          exitCode: 0,
+        });
         await life.untilWhole();
         await life.startWriting();
         // m1 comes again at the end, after a rewind.

@@ -82,7 +82,16 @@ function differences(before: readonly string[], after: readonly string[]): reado
 }
 
 async function dryRun(life: ClusterLife): Promise<ExistingServerDocument> {
-  const shown = await life.ask(life.cluster.member("m1"), "adopt", "m1", "--dry-run", "--output", "json");
+  const shown = await life.ask(
+    life.cluster.member("m1"),
+    "adopt",
+    "m1",
+    "--durability",
+    "quorum",
+    "--dry-run",
+    "--output",
+    "json",
+  );
   expect(shown).toMatchObject({ exitCode: 0 });
   return JSON.parse(shown.stdout) as ExistingServerDocument;
 }
@@ -186,7 +195,7 @@ describeLife(
         }
         const closed = join(primary.dataDirectory, "postgresql.conf.bak");
         writeFileSync(closed, "", { mode: 0 });
-        const refused = await life.ask(primary, "adopt", "m1", "--yes");
+        const refused = await life.ask(primary, "adopt", "m1", "--durability", "quorum", "--yes");
         expect(refused.exitCode).toBe(3);
         expect(refused.stderr).toContain(
           wording(
@@ -195,7 +204,15 @@ describeLife(
           ),
         );
         expect(refused.stderr).toContain(wording("on-postgresqls-system-user-cannot", closed));
-        const given = await life.ask(primary, "adopt", "m1", "--dry-run", "--empty-unlogged");
+        const given = await life.ask(
+          primary,
+          "adopt",
+          "m1",
+          "--durability",
+          "quorum",
+          "--dry-run",
+          "--empty-unlogged",
+        );
         expect(given.stdout).toContain("sales.public.carts, sales.public.idle");
         expect(given.stdout).not.toContain(wording("takeover-would-empty-these-unlogged"));
         rmSync(closed);
@@ -222,7 +239,9 @@ describeLife(
     });
 
     part("has named every difference, and none that is not there", async (life) => {
-      expect(await life.ask(life.cluster.member("m1"), "adopt", "m1", "--yes")).toMatchObject({
+      expect(
+        await life.ask(life.cluster.member("m1"), "adopt", "m1", "--durability", "quorum", "--yes"),
+      ).toMatchObject({
         exitCode: 0,
       });
       await life.untilWhole();

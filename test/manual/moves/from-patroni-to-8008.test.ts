@@ -65,7 +65,7 @@ describeManual(import.meta.path, { data: "/var/lib/postgresql/15/main" }, (part)
     expect((await session.ended).output).toContain("terminating connection due to administrator command");
     expect(await expectSound(story)).toBe(m1);
     expect(await dataInodes(story)).toEqual(inodes);
-    expect(await story.sql(m1, "SHOW synchronous_standby_names")).toBe("");
+    expect(await story.sql(m1, "SHOW synchronous_standby_names")).toStartWith("ANY 1 ");
   });
 
   part("the API moves to 8008, and no session ends", async (story) => {

@@ -81,7 +81,7 @@ describeManual(import.meta.path, { data: "/var/lib/postgresql/15/main" }, (part)
       regex`${wording("durability-is", "quorum")}.*degrade.*${wording("commits-wait-for-no-standby")}`,
     );
     expect(plan.warnings.join()).toContain("failsafe_mode");
-    const chosen = await planOf(story, "--durability", "async");
+    const chosen = await planOf(story, "async");
     expect(chosen.warnings.join()).toMatch(
       regex`${wording("durability-is", "async")}.*${wording("your-choice")}.${wording("until-now", "quorum")}`,
     );

@@ -43,7 +43,7 @@ export async function formCluster(story: ManualHosts): Promise<void> {
   for (const host of story.hosts.slice(1)) await story.join(host, m1);
 }
 
-export async function planOf(story: ManualHosts, ...options: readonly string[]) {
-  const command = ["guacamole", "adopt", "m1", "--dry-run", "--output", "json", ...options];
+export async function planOf(story: ManualHosts, durability: "quorum" | "async" = "quorum") {
+  const command = ["guacamole", "adopt", "m1", "--durability", durability, "--dry-run", "--output", "json"];
   return JSON.parse(await story.host("m1").succeed(...command)) as ExistingServerDocument;
 }

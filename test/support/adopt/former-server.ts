@@ -74,7 +74,20 @@ export const socketOptionsOf = ({ socketDirectory, postgresPort }: LocalMember) 
 /** Once all other members have said what is on their hosts. */
 export async function planOf(life: ClusterLife, member: LocalMember): Promise<ExistingServerDocument> {
   const look = async (): Promise<ExistingServerDocument> =>
-    JSON.parse((await life.ask(member, "adopt", member.name, "--dry-run", "--output", "json")).stdout);
+    JSON.parse(
+      (
+        await life.ask(
+          member,
+          "adopt",
+          member.name,
+          "--durability",
+          "quorum",
+          "--dry-run",
+          "--output",
+          "json",
+        )
+      ).stdout,
+    );
   const others = life.cluster.members.length - 1;
   await life.until(
     "the members have said what is there",

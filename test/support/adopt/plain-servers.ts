@@ -69,10 +69,19 @@ export class PlainServers {
   }
 
   /** The plan for `m1`, once the members have said what is on their hosts. */
-  async plan(others: number): Promise<ExistingServerDocument> {
+  async plan(others: number, durability: "quorum" | "async" = "quorum"): Promise<ExistingServerDocument> {
     const look = async () => {
       const m1 = this.#life.cluster.member("m1");
-      const shown = await this.#life.ask(m1, "adopt", "m1", "--dry-run", "--output", "json");
+      const shown = await this.#life.ask(
+        m1,
+        "adopt",
+        "m1",
+        "--durability",
+        durability,
+        "--dry-run",
+        "--output",
+        "json",
+      );
       expect(shown).toMatchObject({ exitCode: 0 });
       return JSON.parse(shown.stdout) as ExistingServerDocument;
     };

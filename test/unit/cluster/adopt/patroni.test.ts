@@ -16,7 +16,7 @@ import { planUpstreamsAndDelays } from "../../../../src/cluster/adopt/upstreams-
 import { DEFAULT_ASYNC, DEFAULT_QUORUM, type Durability } from "../../../../src/cluster/spec/spec.ts";
 import { setting } from "../../../support/adopt/host-facts.ts";
 import { takeoverOf } from "../../../support/adopt/takeover.ts";
-import { regex, wording } from "../../../support/wording/wording.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const sender = (host: number, more: Partial<Sender> = {}): Sender => ({
   name: "walreceiver",
@@ -80,8 +80,11 @@ describe("durability", () => {
     [{ synchronous_mode: "quorum", synchronous_node_count: 2 }, quorum(2, "degrade")],
     [{ synchronous_mode: true, synchronous_node_count: 5 }, quorum(2, "degrade")],
   ])("of Patroni comes along: %j", (dynamic, durability) => {
-    expect(durabilityOf(underPatroni(dynamic))).toEqual(durability);
-    expect(planDurability(underPatroni(dynamic)).obstacles).toEqual([]);
+    const chosen: AdoptionInput = { ...underPatroni(dynamic), choices: { durability: durability.mode } };
+    for (const takeover of durability.mode === "async" ? [chosen] : [chosen, underPatroni(dynamic)]) {
+      expect(durabilityOf(takeover)).toEqual(durability);
+      expect(planDurability(takeover).obstacles).toEqual([]);
+    }
   });
 
   test.each([
@@ -106,10 +109,29 @@ describe("durability", () => {
     );
   });
 
-  test("stays asynchronous, with a warning and the command for quorum", () => {
-    const { changes, warnings } = planDurability(plain({ synchronousCommit: "off" }));
-    expect(durabilityOf(plain())).toEqual(DEFAULT_ASYNC);
-    expect(warnings?.join()).toMatch(regex`${wording("may-lose-commits")}.*--durability quorum`);
+  test.each([
+    ["plain PostgreSQL", plain()],
+    ["Patroni's default", underPatroni({})],
+    ["Patroni's synchronous_mode off", underPatroni({ synchronous_mode: "off" })],
+    ["a standby on no member's host", takeoverOf({}, [null, null], [{ replication: replicationOn(1) }])],
+  ])("must be chosen for asynchronous replication: %s", (_, takeover) => {
+    expect(planDurability(takeover).obstacles).toEqual([
+      expect.stringContaining("asynchronous"),
+      expect.stringMatching(/^'--durability quorum' .*waits for a standby/),
+      expect.stringMatching(/^'--durability async' .*lose acknowledged commits/),
+    ]);
+    for (const durability of ["quorum", "async"] as const)
+      expect(planDurability({ ...takeover, choices: { durability } }).obstacles).toEqual([]);
+  });
+
+  test("stays asynchronous by choice, with a warning", () => {
+    const chosen: AdoptionInput = {
+      ...plain({ synchronousCommit: "off" }),
+      choices: { durability: "async" },
+    };
+    const { changes, warnings } = planDurability(chosen);
+    expect(durabilityOf(chosen)).toEqual(DEFAULT_ASYNC);
+    expect(warnings?.join()).toContain(wording("may-lose-commits"));
     expect(changes).toMatchObject([
       { member: "m1", subject: "synchronous_commit", before: "off", after: "on" },
     ]);
