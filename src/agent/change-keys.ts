@@ -21,8 +21,8 @@ export function connectivityFingerprintOf({ raft, observations }: Consensus): st
  */
 export function primaryStatusFingerprintOf(primary: Observation | null, selfId: MemberId): string {
   if (primary === null || primary.status.memberId === selfId) return "";
-  const { postgres, promises } = primary.status;
+  const { postgres, promises, hasUncheckedSubscriptions } = primary.status;
   const readiness =
     postgres.kind === "primary" ? `${postgres.checkpointTimeline} ${postgres.isProvisioned}` : "";
-  return `${primary.isConnected} ${postgres.kind} ${promises.walEpoch} ${readiness}`;
+  return `${primary.isConnected} ${postgres.kind} ${promises.walEpoch} ${readiness} ${hasUncheckedSubscriptions}`;
 }

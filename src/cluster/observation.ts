@@ -195,6 +195,11 @@ export interface MemberStatus
    * Absent if there is no logical replication, or if its state is not known yet.
    */
   readonly logical?: LogicalStatus;
+  /**
+   * True during an adoption, until the primary's subscriptions wait for the synchronous standbys. No standby is
+   * adopted or cloned meanwhile, so that no failover can come first.
+   */
+  readonly hasUncheckedSubscriptions?: true;
   /** How far the WAL archive is complete. Absent if there is no archive, or if its state is not known yet. */
   readonly archive?: ArchiveStatus;
   /**

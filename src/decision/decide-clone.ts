@@ -48,7 +48,7 @@ export function decideClone(view: MemberView, why: string | null): Plan {
 
 /**
  * Checks whether the primary runs and has everything that a clone or a rewind needs, which is the members'
- * roles and a checkpoint on its present timeline.
+ * roles and a checkpoint on its present timeline. An adopted primary must also have checked its subscriptions.
  */
 export function isPrimaryReadyAsCopySource(view: MemberView, reign: EpochState): boolean {
   if (view.state.following != null) return observedSourcePrimary(view)?.hasCheckpointed === true;
@@ -57,6 +57,7 @@ export function isPrimaryReadyAsCopySource(view: MemberView, reign: EpochState):
   // After WAL has vanished from the primary, each attempt to copy it starts a new segment there, and fails
   // until a checkpoint succeeds.
   if (view.primary?.status.reason === "wal-vanished") return false;
+  if (view.primary?.status.hasUncheckedSubscriptions === true) return false;
   const isOfThisEpoch = view.primary?.status.promises.walEpoch === reign.epoch;
   const hasCheckpointed = primary.checkpointTimeline === reign.lineage.timeline;
   return isOfThisEpoch && primary.isProvisioned && hasCheckpointed;

@@ -168,6 +168,7 @@ export function postgresOf(name: string, clock: CountingClock): MemberPostgres {
       counted(clock, "SQL", {
         keepPaused: [],
         sampleSubscriptions: [],
+        makeSubscriptionsSynchronous: [],
         readFingerprint: { fingerprint: "unchanged" },
         read: CATALOG,
       }),

@@ -126,7 +126,7 @@ export const EVENT_SENTENCES: Sentences = {
   "break-glass.left-behind": ({ role, names }) =>
     `while ${role} existed, these roles got the rights of a superuser, and still have them: ${names}`,
   "declared.corrected": ({ names, unnamed }) =>
-    `the primary differed from the spec, and guacamole has reverted that: ${listText(names, unnamed)}`,
+    `the primary differed from what the spec requires, and guacamole has corrected that: ${listText(names, unnamed)}`,
   "role.dropped": ({ names, unnamed }) =>
     `managed roles were dropped, as the spec asks: ${listText(names, unnamed)}`,
   "role.certificate": ({ role, by }) => `${by} issued a certificate for the role ${role}`,

@@ -1,8 +1,7 @@
 /**
- * Warnings about subscriptions that make no progress, miss rows, would lose rows in a failover, or run code
- * of table owners as the superuser.
+ * Warnings about subscriptions that make no progress, miss rows, or run code of table owners as the
+ * superuser.
  */
-import { sqlName } from "../../base/sql-name.ts";
 import type { SubscriptionProblem } from "../../cluster/replication/subscriptions.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
@@ -17,8 +16,7 @@ export function subscriptionProblems(snapshot: ClusterSnapshot): readonly Subscr
 
 /** Returns a warning for each problem of a subscription. Leftover slots have separate warnings. */
 export function describeSubscriptionProblems(snapshot: ClusterSnapshot): Warning[] {
-  const problems = subscriptionProblems(snapshot).filter(({ kind }) => kind !== "left-slot");
-  return problems.map(({ database, name, kind, detail }) => {
+  return subscriptionProblems(snapshot).flatMap(({ database, name, kind, detail }): Warning | [] => {
     const about = `${name} in ${database}`;
     if (kind === "unmet")
       return {
@@ -48,11 +46,6 @@ export function describeSubscriptionProblems(snapshot: ClusterSnapshot): Warning
         text: `The initial table sync of the subscription ${name} in ${database} may run code attached to these published tables as superuser: ${detail}.`,
         hint: "Remove that code, or review it and make a superuser the owner of the tables and their functions. Or subscribe as a non-superuser: give the members' addresses in --from, and the role in --user.",
       };
-    return {
-      code: "subscription-unsafe" as const,
-      about,
-      text: `The subscription ${name} in ${database} confirms changes to its publisher before any standby has them. A failover loses them, and its publisher does not send them again.`,
-      hint: `In ${database}: ALTER SUBSCRIPTION ${sqlName(name)} SET (synchronous_commit = on).`,
-    };
+    return [];
   });
 }

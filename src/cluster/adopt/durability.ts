@@ -67,6 +67,7 @@ export function planDurability(adoption: AdoptionInput): PlanPart {
     changes: [
       ...standbyNamesChanges(adoption, durability, syncCandidates, why),
       ...commitLevelChanges(adoption),
+      ...(durability.mode === "quorum" ? subscriptionChanges(adoption) : []),
     ],
     warnings: [
       `Durability is ${formatDurability(durability)}: ${why}.${formerModeText}`,
@@ -241,6 +242,18 @@ function commitLevelChanges({ primary, others }: AdoptionInput): readonly Planne
     const why = `no acknowledged commit may be lost; to keep the old value for sessions, run ALTER ROLE ALL SET synchronous_commit = ${before}`;
     return [{ member: member.name, subject: "synchronous_commit", before, after: "on", why }];
   });
+}
+
+function subscriptionChanges({ primary }: AdoptionInput): readonly PlannedChange[] {
+  return (primary.facts.slots?.subscriptions ?? [])
+    .filter(({ isUnsafe }) => isUnsafe)
+    .map(({ name, database }) => ({
+      member: null,
+      subject: `subscription ${name} in ${database}`,
+      before: "confirms changes that no standby has",
+      after: "synchronous_commit = on",
+      why: "a publisher does not send confirmed changes again, so a failover would lose them",
+    }));
 }
 
 function formatDurability(durability: Durability): string {

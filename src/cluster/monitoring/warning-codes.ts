@@ -151,10 +151,6 @@ export const WARNINGS = {
     "A subscription differs from its desired state in the spec.",
     "`guacamole subscription list` says what is missing.",
   ),
-  "subscription-unsafe": warning(
-    "A subscription confirms changes before a standby has them, so a failover would lose them.",
-    "Run `ALTER SUBSCRIPTION … SET (synchronous_commit = on)` in its database.",
-  ),
   "subscription-lends-superuser": warning(
     "A subscription may run code on an ordinary role's table as the superuser, which lets that role run programs on the host.",
     "Remove the code from the tables that the warning names, or review it and make a superuser the owner of the tables and their functions. From PostgreSQL 16, a managed subscription runs unprivileged if no privileged role owns any of its tables. For published tables, subscribe with hosts and a role that is not a superuser.",

@@ -228,7 +228,6 @@ export interface SubscriptionSample {
   readonly database: string;
   readonly name: string;
   readonly isEnabled: boolean;
-  readonly isSafe: boolean;
   /** The process id of the subscription's apply worker. Null if no apply worker runs. */
   readonly pid: number | null;
   /** The time since the worker read the publisher's last message. */
@@ -264,11 +263,10 @@ export interface SubscriptionProblem {
   /**
    * The kind of problem:
    * - `stalled`: the subscription makes no progress.
-   * - `unsafe`: it confirms changes before the standbys have them.
    * - `unmet`: it is not as declared, or rows are missing.
    * - `exposed`, `exposed-source`: it has `TablesWithSuperuserCode`.
    * - `left-slot`: `detail` says why a `LeftoverSlot` is not dropped, and `name` is the slot with its publisher.
    */
-  readonly kind: "stalled" | "unsafe" | "unmet" | "exposed" | "exposed-source" | "left-slot";
+  readonly kind: "stalled" | "unmet" | "exposed" | "exposed-source" | "left-slot";
   readonly detail: string;
 }

@@ -143,11 +143,23 @@ export const SUBSCRIPTIONS_QUERY = `
  */
 export const SUBSCRIPTION_SAMPLES_QUERY = `
   SELECT pg_subscription.oid::int8::float8 AS id, pg_database.datname AS database, pg_subscription.subname AS name,
-    subenabled AS "isEnabled", ${IS_SYNCHRONOUS} AS "isSafe", worker.pid, ${ERRORS_COLUMN},
+    subenabled AS "isEnabled", worker.pid, ${ERRORS_COLUMN},
     (worker.received_lsn - '0/0'::pg_lsn)::float8 AS "receivedLsn",
     extract(epoch FROM clock_timestamp() - worker.last_msg_receipt_time)::float8 * 1000 AS "silentMs",
     (SELECT wait_event_type || ':' || wait_event FROM pg_stat_activity WHERE pid = worker.pid) AS "waitsFor"
   FROM ${SUBSCRIPTIONS_WITH_WORKERS} JOIN pg_database ON pg_database.oid = subdbid ORDER BY database, name`;
+
+/**
+ * Sets `synchronous_commit = on` for each subscription that confirms changes before the standbys have them, and
+ * returns these subscriptions. A running worker applies the new value from its next transaction on.
+ *
+ * Unlike `ALTER SUBSCRIPTION`, the statement reaches all databases from one session, and no event trigger can
+ * refuse it. A subscription that somebody is altering is left for the next call.
+ */
+export const MAKE_SUBSCRIPTIONS_SYNCHRONOUS = `
+  UPDATE pg_subscription SET subsynccommit = 'on'
+  WHERE oid IN (SELECT oid FROM pg_subscription WHERE NOT ${IS_SYNCHRONOUS} FOR UPDATE SKIP LOCKED)
+  RETURNING (SELECT datname FROM pg_database WHERE oid = subdbid) AS database, subname AS name`;
 
 /**
  * Selects the facts for a `LeftoverSlot`, before the subscription `$1` of the connected database is dropped.

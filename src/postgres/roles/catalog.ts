@@ -44,6 +44,7 @@ import {
 import {
   DATABASES_QUERY,
   LOG_TAIL_QUERY,
+  MAKE_SUBSCRIPTIONS_SYNCHRONOUS,
   SUBSCRIPTION_SAMPLES_QUERY,
 } from "../replication/logical-catalog-query.ts";
 import { RowFilterChecker } from "../replication/row-filter-check.ts";
@@ -231,6 +232,14 @@ export class Catalog {
       if (error instanceof postgres.PostgresError && error.code === "3D000") return null;
       throw error;
     }
+  }
+
+  /** Makes all subscriptions wait for the synchronous standbys, and returns those that it has changed. */
+  async makeSubscriptionsSynchronous(): Promise<readonly SubscriptionRef[]> {
+    const changed = await this.#withPool((sql) =>
+      sql.unsafe<SubscriptionRef[]>(MAKE_SUBSCRIPTIONS_SYNCHRONOUS, [], { prepare: true }),
+    );
+    return [...changed];
   }
 
   /**

@@ -157,6 +157,7 @@ for (const installation of postgresMajors().filter(({ major }) => major === 17))
           `m1 slot standby2: ${wording("dropped-once-runs-in-cluster", "m2")}`,
           `m2 slot cascade3: ${wording("dropped-once-runs-in-cluster", "m3")}`,
         ]);
+        expect(changes).toContain("all subscription news in postgres: synchronous_commit = on");
         expect(changes).toContainEqual(expect.stringMatching(/^m1 synchronized_standby_slots: /));
         expect(changes).toContain(
           `m3 rule: ${wording("with-members", "host all reporter 10.8.0.0/16 md5", "m3")}`,
@@ -187,10 +188,6 @@ for (const installation of postgresMajors().filter(({ major }) => major === 17))
         );
         await life.command("slot", "remove", "weekly");
         await followAdvice(m1, advice(plan.warnings, wording("no-copies-of-logical-slots"), /'guacamole .*/));
-        await life.sql(
-          m1,
-          advice(plan.toDo, wording("subscription-confirms-changes", "news"), /ALTER SUBSCRIPTION .*/),
-        );
         await reader.stop();
         const sockets = await life.sql(m1, "SHOW unix_socket_directories");
         new PlainServers(life).shell(

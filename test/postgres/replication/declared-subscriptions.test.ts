@@ -87,11 +87,8 @@ describePrimary(
         "copy",
         `ALTER SUBSCRIPTION "all" SET (synchronous_commit = off); COMMENT ON SUBSCRIPTION "all" IS 'ask Ann'`,
       );
-      expect(await primary.catalog.sampleSubscriptions({})).toMatchObject([
-        { database: "copy", isSafe: false },
-      ]);
       expect(await settle(COPY)).toBe("");
-      expect(await primary.catalog.sampleSubscriptions({})).toMatchObject([{ isSafe: true }]);
+      expect(sql("copy", "SELECT subsynccommit FROM pg_subscription")).toBe("on");
       expect(sql("copy", "SELECT obj_description(oid, 'pg_subscription') FROM pg_subscription")).toStartWith(
         "ask Ann\nguacamole: ",
       );

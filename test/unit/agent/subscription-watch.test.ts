@@ -1,4 +1,7 @@
-/** Code that a subscription may run as the superuser is a warning for as long as it is there. */
+/**
+ * Code that a subscription may run as the superuser is a warning for as long as it is there. Subscriptions are
+ * corrected only where commits wait for standbys.
+ */
 
 import { expect, test } from "bun:test";
 import { SubscriptionWatch } from "../../../src/agent/replication/subscription-watch.ts";
@@ -9,6 +12,7 @@ import type {
   SubscriptionProblem,
   TablesWithSuperuserCode,
 } from "../../../src/cluster/replication/subscriptions.ts";
+import { DEFAULT_ASYNC, DEFAULT_QUORUM, type Durability } from "../../../src/cluster/spec/spec.ts";
 import { drive } from "../../support/drive.ts";
 import { ownMember } from "../../support/own-member.ts";
 import { wording } from "../../support/wording/wording.ts";
@@ -19,7 +23,6 @@ const SAMPLE = {
   database: "copy",
   name: "all",
   isEnabled: true,
-  isSafe: true,
   pid: 7,
   silentMs: 0,
   waitsFor: null,
@@ -50,6 +53,7 @@ async function troublesAfter(looks: readonly (TablesWithSuperuserCode | undefine
         if (seen.push(watch.troubles) > looks.length) done.resolve();
         return [exposed === undefined ? SAMPLE : { ...SAMPLE, exposed }];
       },
+      makeSubscriptionsSynchronous: async () => [],
       slotHolders: async () => [],
       dropSlots: async () => err("none is left"),
       logTail: async () => [],
@@ -83,4 +87,35 @@ test("the status names table, role and way out", async () => {
     wording("remove-that-code"),
   ])
     expect(told).toContain(part);
+});
+
+test("subscriptions are left alone under asynchronous replication, and corrected as soon as that ends", async () => {
+  const { state } = living().ports.consensus() ?? {};
+  if (state === undefined) throw new Error("the fixture has one");
+  const consensus = { state: { ...state, spec: { ...state.spec, durability: DEFAULT_ASYNC as Durability } } };
+  let corrections = 0;
+  const watch = new SubscriptionWatch({
+    ...ownMember(consensus),
+    catalog: {
+      sampleSubscriptions: async () => [],
+      async makeSubscriptionsSynchronous() {
+        corrections += 1;
+        return [];
+      },
+      slotHolders: async () => [],
+      dropSlots: async () => err("none is left"),
+      logTail: async () => [],
+      close: async () => {},
+    },
+    status: () => statusOf(M1, PRIMARY),
+  });
+  await watch.iterate();
+  const idle = await watch.iterate();
+  if (typeof idle === "number") throw new Error("the loop has no work");
+  expect([corrections, idle.until()]).toEqual([0, false]);
+
+  consensus.state.spec.durability = DEFAULT_QUORUM;
+  expect(idle.until()).toBe(true);
+  await watch.iterate();
+  expect(corrections).toBe(1);
 });

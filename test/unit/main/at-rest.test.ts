@@ -56,7 +56,8 @@ const PRIMARY: Budget = {
   "horizon: SQL idAges": 1,
   "powerful-roles: turns": 1,
   "powerful-roles: SQL readFingerprint": 1,
-  "subscriptions: turns": 2,
+  "subscriptions: turns": 12,
+  "subscriptions: SQL makeSubscriptionsSynchronous": 12,
   "subscriptions: SQL sampleSubscriptions": 1,
 };
 const LEADER: Budget = { ...MEMBER, "leader-loop: turns": 24, "warnings: turns": 12 };

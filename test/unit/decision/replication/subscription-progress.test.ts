@@ -14,7 +14,6 @@ const WELL: SubscriptionSample = {
   database: "reports",
   name: "orders",
   isEnabled: true,
-  isSafe: true,
   pid: 100,
   silentMs: 0,
   waitsFor: null,
