@@ -60,7 +60,8 @@ describeLife(
       );
       const formerStandby = life.cluster.postmasterPid(m2);
 
-      await life.command("adopt", "m1", "--durability", "quorum", "--yes", "--no-wait");
+      const begun = await life.ask(m1, "adopt", "m1", "--durability", "quorum", "--yes", "--no-wait");
+      expect(begun).toMatchObject({ exitCode: 0 });
       await life.until("m1 is the primary", async () => (await life.seenByAny())?.isWritable === true);
       const attempts = new Set<string>();
       await life.until("the correction is tried for the second time", async () => {
