@@ -46,7 +46,7 @@ describeLife(
         "--durability",
       );
       await expect(
-        m1.api.post("/v1/cluster/initialize", { body: { method: "existing", primary: "m1" } }),
+        m1.api.post("/v1/cluster/initialize", { method: "existing", primary: "m1" }),
       ).rejects.toThrow("'--durability async'");
       expect(life.cluster.postmasterPid(m1)).toBe(postmaster);
 
