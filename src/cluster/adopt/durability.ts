@@ -10,7 +10,7 @@ import { renderSynchronousStandbyNames } from "../safety/synchronous-standby-nam
 import { DEFAULT_ASYNC, DEFAULT_QUORUM, type Durability, type QuorumDurability } from "../spec/spec.ts";
 import { standbyNameOf } from "../state.ts";
 import { type AdoptionHost, type AdoptionInput, standbyHosts } from "./host.ts";
-import type { PlannedChange, PlanPart } from "./part.ts";
+import { MODE_NOT_CHOSEN, type PlannedChange, type PlanPart } from "./part.ts";
 import { isStreamOf } from "./streams.ts";
 import { isCascadedAfterAdoption } from "./upstreams-and-delays.ts";
 
@@ -19,7 +19,7 @@ const MODE_CHOICES_TEXT =
 
 /** The refusal of an asynchronous server, followed by one line for what each choice costs. */
 const ASYNC_OBSTACLES = [
-  "Its replication is asynchronous, and guacamole fails over automatically. Choose a mode:",
+  MODE_NOT_CHOSEN,
   "'--durability quorum' loses no commit in a failover, but each commit waits for a standby, and stalls while none streams.",
   "'--durability async' makes no commit wait, but a failover can lose acknowledged commits.",
 ];

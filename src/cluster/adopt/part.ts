@@ -7,6 +7,10 @@ import type { MemberTags } from "../member.ts";
 import type { PreAdoptionSlot } from "../replication/replication-slots.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
 
+/** The obstacle of an asynchronous server for which no replication mode is chosen. The command line recognizes it. */
+export const MODE_NOT_CHOSEN =
+  "Its replication is asynchronous, and guacamole fails over automatically. Choose a mode:";
+
 /** One thing that is different after the adoption. */
 export interface PlannedChange {
   /** The name of the affected member. Null if the change applies to all members, or to the cluster. */

@@ -39,6 +39,10 @@ describeLife(
       );
 
       const postmaster = life.cluster.postmasterPid(m1);
+      expect(await life.ask(m1, "adopt", "m1", "--dry-run")).toMatchObject({
+        exitCode: 3,
+        stdout: expect.stringContaining("'--durability async'"),
+      });
       const refused = await life.ask(m1, "adopt", "m1", "--yes");
       expect(refused.exitCode).toBe(3);
       expect(refused.stderr).toMatch(/^ {2}'--durability quorum' .*\n {2}'--durability async' .*$/m);
