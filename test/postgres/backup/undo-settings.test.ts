@@ -17,13 +17,14 @@ const GENERATED = "ALTER TABLE t ADD g text GENERATED ALWAYS AS (f(v)) STORED";
 const MISTAKES = ["DELETE FROM t", "DROP TABLE t"];
 
 describe.each([...postgresMajors()])("the settings of an undo on PostgreSQL $major", (installation) => {
-  const m1 = new RehearsedServer(installation, "pg_basebackup");
+  const m1 = new RehearsedServer(installation, "pg_basebackup", { datestyle: "ISO, DMY" });
   const { client, openAfter, expectUndone } = undoOn(m1, installation, SET_UP);
   const asTenant = (...statements: readonly string[]) => m1.sql(["SET ROLE tenant", ...statements].join(";"));
 
   afterEach(() => {
     m1.sql(
       "ALTER DATABASE postgres RESET ALL; ALTER ROLE tenant RESET ALL; ALTER ROLE tenant IN DATABASE postgres RESET ALL",
+      "ALTER ROLE postgres RESET timezone",
       "DROP TABLE IF EXISTS t, other; DROP FUNCTION IF EXISTS f, guarded, lib.norm, public.norm",
     );
   });
@@ -59,6 +60,14 @@ describe.each([...postgresMajors()])("the settings of an undo on PostgreSQL $maj
       ].map((condition) => `(SELECT count(*) FROM t WHERE ${condition})`);
       expect(asTenant(session, `SELECT ${counts}`)).toBe("20|20|20|15");
     }
+  });
+
+  test("the server's settings count, and those of the superuser who runs the load do not", async () => {
+    const body = "concat('03/04/2027'::date, ' ', '2027-04-02 20:00Z'::timestamptz)";
+    asTenant("SET datestyle = 'ISO, DMY'", wrapper(body), TABLE, GENERATED, ROWS);
+    m1.sql("ALTER ROLE postgres SET timezone = 'Pacific/Chatham'");
+    await expectUndone(...MISTAKES);
+    expect(m1.sql("SELECT DISTINCT left(g, 10) FROM t")).toBe("2027-04-03");
   });
 
   test("no setting gives the owner privileges, or changes the values on their way", async () => {
