@@ -6,7 +6,7 @@ import type { MemberStatus } from "../../cluster/observation.ts";
 import { withLatestKnownPositions } from "../../cluster/replication/standby-progress.ts";
 import { memberById } from "../../cluster/state.ts";
 import { mergeLoadBalancerTags } from "../../cluster/status/balancing.ts";
-import { refusesSomeReaders } from "../../cluster/status/fitness.ts";
+import { hasOtherCollationVersion, refusesSomeReaders } from "../../cluster/status/fitness.ts";
 import { type HealthView, healthStateOf } from "../../cluster/status/health.ts";
 import {
   type LastAnswer,
@@ -115,18 +115,20 @@ function isPoolerCutOff({ selfId, selfStatus, state, raft, observations, nowMs }
 
 /**
  * Checks whether this standby should fail its health checks because it turns readers away, for example from a
- * database that refuses logins.
+ * database that refuses logins, or because its indexes may give them wrong results under another collation.
  *
  * A health check names no database, so failing it also turns away the readers of the other databases. The
  * standby therefore fails it only if another standby can serve all of them.
  */
 function shouldRedirectReaders(snapshot: ClusterSnapshot, self: MemberStatus | null): boolean {
-  if (!refusesSomeReaders(snapshot, self)) return false;
+  const failsReaders = (status: MemberStatus | null) =>
+    refusesSomeReaders(snapshot, status) || hasOtherCollationVersion(snapshot, status);
+  if (!failsReaders(self)) return false;
   return snapshot.state.members.some(({ id, tags }) => {
     const status = statusOf(snapshot, id);
     if (status?.postgres.kind !== "standby" || isUnreachable(snapshot, id)) return false;
     const isExcluded = tags.isNoLoadBalance === true || status.isNoLoadBalance === true;
     const isCurrent = status.postgres.whyShut === undefined && status.postgres.late === undefined;
-    return isCurrent && !isExcluded && !refusesSomeReaders(snapshot, status);
+    return isCurrent && !isExcluded && !failsReaders(status);
   });
 }

@@ -480,6 +480,22 @@ describe("health checks on a standby", () => {
     });
   });
 
+  test("that sorts text differently from the primary: readers leave it only for a standby that does not", async () => {
+    const problem = { database: "shop", kind: "version", name: "", why: "2.41 instead of 2.36" } as const;
+    const [differs, agrees] = [{ troubles: [problem] }, { troubles: [] }];
+    const codeWith = async (onPrimary: typeof differs, onOther: typeof differs) => {
+      const fake = standby();
+      fake.local = { ...statusOf(M2, STANDBY), databases: differs };
+      const seen = { statusAtMs: 90, heardAtMs: 95, isConnected: true };
+      fake.observations.set(M1, { ...seen, status: { ...statusOf(M1, PRIMARY), databases: onPrimary } });
+      fake.observations.set(M3, { ...seen, status: { ...statusOf(M3, STANDBY), databases: onOther } });
+      return (await codes(fake, ["/replica"]))["/replica"];
+    };
+    expect(await codeWith(agrees, agrees)).toBe(503);
+    expect(await codeWith(agrees, differs)).toBe(200);
+    expect(await codeWith(differs, agrees)).toBe(200);
+  });
+
   test("/sync if each commit waits for it, /async if none does", async () => {
     const fake = standby();
     fake.state = stateOf({ reign: reignOf({ cohort: { standbyIds: [M2], k: 1 } }) });
