@@ -122,6 +122,7 @@ const REAL_TESTS: Runs = [
       "consensus-partitions",
       "life-of-a-cluster",
       "outlived-lease",
+      "defaults-by-commands",
     ),
     ...using({ SWITCHOVERS: "3" }, e2e("planned-changes")),
     ...e2e("api-laws", "surface", "demo", "generated-client", "unopened-servers", "forming", "divergence"),
@@ -309,6 +310,7 @@ const CROSS_PARTS = {
 
 /** The runs that a subject's part has beside its folder's plain files: a file with variables, or one from elsewhere. */
 const SUBJECT_EXTRAS: Readonly<Record<string, Runs>> = {
+  defaults: filesIn(MANUAL, "defaults-by-ansible"),
   failover: using(OLDEST_AND_NEWEST, e2e("vanished-wal")),
   replication: [
     ...using({ GUACAMOLE_TEST_MAJORS: "17,18", CHANGES_OF_PRIMARY: "10" }, e2e("logical-replication")),
