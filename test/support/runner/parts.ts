@@ -310,7 +310,12 @@ const CROSS_PARTS = {
 
 /** The runs that a subject's part has beside its folder's plain files: a file with variables, or one from elsewhere. */
 const SUBJECT_EXTRAS: Readonly<Record<string, Runs>> = {
-  defaults: filesIn(MANUAL, "defaults-by-ansible"),
+  defaults: [
+    // Other tests would starve the pods, as they do in the part `kubernetes`.
+    { path: `${PACKAGES}/defaults-by-chart.test.ts`, needsAllCores: true },
+    ...filesIn(PACKAGES, "defaults-by-compose"),
+    ...filesIn(MANUAL, "defaults-by-ansible"),
+  ],
   failover: using(OLDEST_AND_NEWEST, e2e("vanished-wal")),
   replication: [
     ...using({ GUACAMOLE_TEST_MAJORS: "17,18", CHANGES_OF_PRIMARY: "10" }, e2e("logical-replication")),
@@ -422,7 +427,7 @@ export function needsNewestPostgres({ environment = {} }: TestRun): boolean {
 
 const ON_DEBIAN_13 = pathsOf([
   ...filesIn(MANUAL, "three-hosts", "keepalived", "moves/from-managed"),
-  ...filesIn(PACKAGES, "compose", "release-images"),
+  ...filesIn(PACKAGES, "compose", "defaults-by-compose", "release-images"),
 ]);
 
 /** The release of the hosts of a run that needs Debian hosts. */
@@ -485,6 +490,7 @@ export function needsKubernetes({ path }: TestRun): boolean {
   const own = path.replace(/^\.\//, "");
   const tests = [
     ...filesIn(PACKAGES, "kubernetes", "kubernetes-checks", "kubelet", "kubelet-cluster", "release-images"),
+    ...filesIn(PACKAGES, "defaults-by-chart"),
     ...filesIn("test/unit", "packaging/chart"),
   ];
   return pathsOf(tests).some((each) => each.startsWith(own));
