@@ -46,7 +46,7 @@ export interface FoundSubscription {
   readonly name: string;
   /**
    * True if the subscription's `synchronous_commit` lets it confirm changes to the publisher that no standby
-   * has yet.
+   * has yet, and nobody has chosen that with `local`.
    */
   readonly isUnsafe: boolean;
 }

@@ -2,11 +2,13 @@
  * Queries a PostgreSQL that guacamole did not start for its slots, its subscriptions, and the paths and
  * errors of its `pg_hba.conf` and `pg_ident.conf`. Nothing is changed.
  */
+
 import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { AccessFacts } from "../../cluster/adopt/access-facts.ts";
 import { SLOT_SETTINGS, type SlotFacts } from "../../cluster/adopt/slot-facts.ts";
 import { LINK_ROLE } from "../../cluster/site/link.ts";
+import { SUBSCRIPTION_NEEDS_CORRECTION } from "../replication/subscription-commit.ts";
 import { type ExistingSocket, queryExistingServer } from "./existing-server.ts";
 
 /** `pg_hba.conf` or `pg_ident.conf`, with the errors that the server finds in its present contents. */
@@ -62,7 +64,7 @@ const SLOTS_AND_ACCESS_QUERY = `
       'receiver', (SELECT jsonb_build_object('slot', slot_name) FROM pg_stat_wal_receiver WHERE status = 'streaming'),
       'subscriptions', (
         SELECT coalesce(jsonb_agg(jsonb_build_object('database', datname, 'name', subname,
-          'isUnsafe', subsynccommit !~* '^(on|true|yes|1|remote_apply)$') ORDER BY datname, subname), '[]')
+          'isUnsafe', ${SUBSCRIPTION_NEEDS_CORRECTION}) ORDER BY datname, subname), '[]')
         FROM pg_subscription JOIN pg_database ON pg_database.oid = subdbid),
       'settings', (
         SELECT jsonb_object_agg(name, setting) FROM pg_settings WHERE name = ANY ('{${SLOT_SETTINGS.join()}}'))),

@@ -11,16 +11,12 @@ import {
 } from "../../cluster/replication/table-record.ts";
 import type { ObservedLogicalReplication } from "../../cluster/roles/catalog.ts";
 import { quoteSqlLiteral } from "../quote-sql.ts";
+import { IS_SYNCHRONOUS, SUBSCRIPTION_NEEDS_CORRECTION } from "./subscription-commit.ts";
 import { OWNERSHIP_EXPRESSION } from "./subscription-owner.ts";
 
 const namesIn = (parameter: string) => `(SELECT json_array_elements_text(${parameter}::text::json))`;
 
 const THIS_DATABASE = "(SELECT oid FROM pg_database WHERE datname = current_database())";
-/**
- * True if a subscription's commits wait until the synchronous standbys have flushed them. `remote_write` is
- * not in the list, because it does not wait for a standby's disk.
- */
-const IS_SYNCHRONOUS = "lower(subsynccommit) IN ('on', 'true', 'yes', '1', 'remote_apply')";
 /**
  * The columns that identify a running server. They include the start time, because a promoted copy of a
  * server has the same system identifier.
@@ -150,7 +146,7 @@ export const SUBSCRIPTION_SAMPLES_QUERY = `
   FROM ${SUBSCRIPTIONS_WITH_WORKERS} JOIN pg_database ON pg_database.oid = subdbid ORDER BY database, name`;
 
 /**
- * Sets `synchronous_commit = on` for each subscription that confirms changes before the standbys have them, and
+ * Sets `synchronous_commit = on` for each subscription that needs it, and
  * returns these subscriptions. A running worker applies the new value from its next transaction on.
  *
  * Unlike `ALTER SUBSCRIPTION`, the statement reaches all databases from one session, and no event trigger can
@@ -158,7 +154,7 @@ export const SUBSCRIPTION_SAMPLES_QUERY = `
  */
 export const MAKE_SUBSCRIPTIONS_SYNCHRONOUS = `
   UPDATE pg_subscription SET subsynccommit = 'on'
-  WHERE oid IN (SELECT oid FROM pg_subscription WHERE NOT ${IS_SYNCHRONOUS} FOR UPDATE SKIP LOCKED)
+  WHERE oid IN (SELECT oid FROM pg_subscription WHERE ${SUBSCRIPTION_NEEDS_CORRECTION} FOR UPDATE SKIP LOCKED)
   RETURNING (SELECT datname FROM pg_database WHERE oid = subdbid) AS database, subname AS name`;
 
 /**

@@ -80,18 +80,22 @@ describeLife(
       await untilReported(life, "postgres", "early");
     });
 
-    part("are corrected in any database, also while they are disabled", async (life) => {
-      const primary = await life.primary();
-      await life.sql(primary, "CREATE DATABASE reports");
-      await life.sql(primary, TABLE, "reports");
-      await life.sql(primary, subscribe("late"), "reports");
-      const idle = "WITH (connect = false, slot_name = NONE";
-      await life.sql(primary, subscribe("idle", `${idle}, synchronous_commit = remote_write)`));
-      await life.sql(primary, subscribe("strict", `${idle}, synchronous_commit = remote_apply)`));
-      await untilLevels(life, "early on, idle on, late on, strict remote_apply");
-      await untilReported(life, "reports", "late");
-      await untilRows(life, primary, "reports", 1);
-    });
+    part(
+      "are corrected in any database, also while they are disabled, unless their owner has chosen 'local'",
+      async (life) => {
+        const primary = await life.primary();
+        await life.sql(primary, "CREATE DATABASE reports");
+        await life.sql(primary, TABLE, "reports");
+        await life.sql(primary, subscribe("late"), "reports");
+        const idle = "WITH (connect = false, slot_name = NONE";
+        await life.sql(primary, subscribe("fast", `${idle}, synchronous_commit = local)`));
+        await life.sql(primary, subscribe("idle", `${idle}, synchronous_commit = remote_write)`));
+        await life.sql(primary, subscribe("strict", `${idle}, synchronous_commit = remote_apply)`));
+        await untilLevels(life, "early on, fast local, idle on, late on, strict remote_apply");
+        await untilReported(life, "reports", "late");
+        await untilRows(life, primary, "reports", 1);
+      },
+    );
 
     part("get the rows again that only the failed primary had", async (life) => {
       const former = await life.primary();
