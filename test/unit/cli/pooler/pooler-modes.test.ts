@@ -284,6 +284,9 @@ test("a host's first mode changes neither poolers that run, nor a choice", () =>
     change: { spec: { pooler: { isChosen: true } } },
   });
   expect(decideFirstMode(state(), "session").reason).toBe("poolers-run");
+  const inherited = { ...fresh, spec: { ...fresh.spec, pooler: STORED } };
+  const reasonAt = (featureLevel: number) => decideFirstMode({ ...inherited, featureLevel }).reason;
+  expect([reasonAt(10), reasonAt(11)]).toEqual(["first-pooler", "stored"]);
   const chosen = { ...fresh.spec, pooler: { ...STORED, isChosen: true } } as const;
   expect(decideFirstMode({ ...fresh, spec: chosen }, "session").reason).toBe("chosen");
 });
