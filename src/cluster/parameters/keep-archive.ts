@@ -16,7 +16,7 @@ type Layers = Readonly<Record<string, Parameters>>;
 /**
  * Returns the `wanted` section with the current WAL archiving parameters added, in each layer where `wanted`
  * does not set them. A layer of `wanted` that sets `archive_command` or `archive_library` inherits neither of
- * these two.
+ * these two. What `wanted` sets for the whole cluster is retained in no layer, because it would be overridden.
  */
 export function withArchiveParametersRetained(
   current: PostgresSpec = {},
@@ -24,13 +24,15 @@ export function withArchiveParametersRetained(
 ): PostgresSpec | null {
   const { members: currentMembers = {}, ...currentShared } = current.parameters ?? {};
   const { members: wantedMembers = {}, ...wantedShared } = wanted.parameters ?? {};
-  const shouldRetain = (name: string, layer: Parameters = {}) =>
+  const shouldRetain = (name: string, layer: Parameters) =>
     ARCHIVER_PARAMETERS.includes(name)
       ? !ARCHIVER_PARAMETERS.some((each) => (layer[each] ?? "") !== "")
-      : isArchiveParameter(current.parameters ?? {}, name);
+      : !Object.hasOwn(layer, name) && isArchiveParameter(current.parameters ?? {}, name);
   const merge = (from: Layers, into: Layers): Layers => {
     const layers = Object.entries(from).flatMap(([key, layer]) => {
-      const values = Object.entries(layer).filter(([name]) => shouldRetain(name, into[key]));
+      const values = Object.entries(layer).filter(([name]) =>
+        shouldRetain(name, { ...wantedShared.cluster, ...into[key] }),
+      );
       return values.length === 0 ? [] : [[key, { ...Object.fromEntries(values), ...into[key] }] as const];
     });
     return { ...into, ...Object.fromEntries(layers) };

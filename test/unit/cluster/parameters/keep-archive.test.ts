@@ -38,6 +38,15 @@ describe("the parameters of archiving", () => {
     });
   });
 
+  test("do not override what the file sets for the whole cluster", () => {
+    const present = {
+      primary: ARCHIVING,
+      members: { a: { archive_mode: "off", archive_command: "put-a %p" } },
+    };
+    const cluster = { archive_mode: "on", archive_command: "new %p" };
+    expect(kept(present, { cluster })).toEqual({ cluster, primary: { restore_command: "get %f %p" } });
+  });
+
   test.each(["basic_archive", "$libdir/basic_archive.so"])(
     "include the settings of the library %s",
     (library) => {
