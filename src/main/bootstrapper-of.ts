@@ -21,6 +21,7 @@ import {
   PLACEHOLDER_SECRET_PROBLEM,
 } from "../config/placeholder.ts";
 import { whyNotMounted } from "../disk/mount-point.ts";
+import { resolveLinks } from "../disk/resolve-links.ts";
 import { recordBootstrapVerdict } from "../host/kubernetes/bootstrap-verdict.ts";
 import { holdIfServiceWasUsed } from "../host/kubernetes/former-cluster.ts";
 import type { MemberProcessOptions } from "../host/member-options.ts";
@@ -57,8 +58,9 @@ export function bootstrapperOf(
     async formerCluster(plan) {
       const locations = storageLocationsOf(postgres?.backupTool ?? null, plan, bootstrapConfig.clusterName);
       const dataDirectories = [config.dataDir, ...(postgres === null ? [] : [postgres.dataDir])];
+      const realPaths = await Promise.all(dataDirectories.map(resolveLinks));
       return (
-        holdIfDiskIsMissing(whyNotMounted(dataDirectories)) ??
+        holdIfDiskIsMissing(whyNotMounted([...dataDirectories, ...realPaths])) ??
         holdIfStorageWasUsed(bootstrapConfig, storage.findingsIn(locations)) ??
         holdIfPlaceholder(bootstrapConfig.secret, locations) ??
         (kubernetes === null ? null : holdIfServiceWasUsed(kubernetes))

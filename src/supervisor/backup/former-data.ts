@@ -2,13 +2,14 @@
  * Checks the backup and archive storage of a new, empty cluster for data that an earlier cluster has left
  * there. The check writes nothing.
  */
-import { lstat, readdir, realpath } from "node:fs/promises";
-import { basename, dirname, join, resolve } from "node:path";
+import { readdir } from "node:fs/promises";
+import { dirname, resolve } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import { describeStanzaLocation, type PgBackRest } from "../../cluster/backup/backup-tool.ts";
 import type { StorageFinding } from "../../cluster/backup/storage-finding.ts";
 import { unlessMissing } from "../../disk/missing.ts";
 import { isMountPoint, whyNotMounted } from "../../disk/mount-point.ts";
+import { resolveLinks } from "../../disk/resolve-links.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { describeStanza } from "./pgbackrest-driver.ts";
 
@@ -53,18 +54,6 @@ async function formerDataInDirectory(directory: string, fstabFile: string): Prom
   if (problem !== null) throw new Error(problem);
   if (names === null) await requireMountedParent(directory);
   return null;
-}
-
-/**
- * Resolves the symbolic links in a path, even if its last components do not exist yet.
- * @throws {Error} if a link is broken.
- */
-async function resolveLinks(path: string): Promise<string> {
-  const realPath = await unlessMissing(realpath(path));
-  if (realPath !== null) return realPath;
-  if ((await unlessMissing(lstat(path))) !== null)
-    throw new Error(`the link ${path} is broken: mount its disk, or make the directory`);
-  return join(await resolveLinks(dirname(path)), basename(path));
 }
 
 /**

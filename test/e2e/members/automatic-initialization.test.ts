@@ -3,7 +3,7 @@
  * command (roadmap/0015-automatic-initialization.md).
  */
 import { expect } from "bun:test";
-import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import type { LocalCluster, LocalMember } from "../../../src/demo/local-cluster.ts";
@@ -135,7 +135,11 @@ describeLife(
   },
   (part) => {
     part("form no new cluster until that disk is given up", async (life) => {
-      const disk = dirname(life.cluster.member("m3").dataDirectory);
+      // The file names a link, as it often does for a disk that was added later.
+      const link = dirname(life.cluster.member("m3").dataDirectory);
+      const disk = `${link}-disk`;
+      renameSync(link, disk);
+      symlinkSync(disk, link);
       writeFileSync(FSTAB, `/dev/absent ${disk} ext4 nofail\n`);
       for (const member of life.cluster.members) await life.cluster.start(member);
       for (const member of life.cluster.members) await untilLogged(life, member, `${disk} is in /etc/fstab`);
