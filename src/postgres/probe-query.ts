@@ -2,7 +2,9 @@
  * The SQL with which a member probes and maintains its local PostgreSQL (`probe.ts`), and the types of the
  * resulting rows.
  */
+
 import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
+import { POOLER_ROLE } from "../cluster/pooler/pooler-access.ts";
 import { DELAY_MS_MAX } from "../cluster/replication/delays.ts";
 import { APPLIED_PAUSE_ORIGIN_PREFIX } from "../cluster/replication/paused-subscriptions.ts";
 import { BREAK_GLASS_PREFIX } from "../cluster/roles/break-glass.ts";
@@ -235,8 +237,11 @@ export const UNBLOCK_REPLAY_QUERY = `
 /**
  * Terminates the sessions of clients that must find another primary, after the last reload has made this
  * primary read-only. These are all sessions that started before the reload, because even an idle one would
- * answer its next statement with old rows. A session that started after the reload knows that it is read-only,
- * and is terminated only if it commits anyway.
+ * answer its next statement with old rows.
+ *
+ * A Service or a DNS name may lead those clients straight back, until it has followed the failover. So a session
+ * that starts within 30 s of the reload lasts only 3 s, unless it is a pooler's, which sends its own clients away.
+ * A later session is taken to want this server, and is terminated only if it commits.
  *
  * Unless `$1` is true, sessions whose commits wait for a standby are spared, and their process ids are
  * returned. But they are not spared once three quarters of a connection limit are in use, because libpq tries
@@ -248,11 +253,14 @@ export const UNBLOCK_REPLAY_QUERY = `
 export const TERMINATE_CLIENTS_QUERY = `
   WITH clients AS MATERIALIZED (
     SELECT pid, wait_event IS NOT DISTINCT FROM 'SyncRep' AS is_waiting, backend_start < pg_conf_load_time() AS is_earlier,
+      backend_start < least(pg_conf_load_time() + interval '30 s', now() - interval '3 s')
+        AND NOT starts_with(coalesce(client_dn, ''), '/CN=${POOLER_ROLE}/') AS may_be_misrouted,
       0.75 <= greatest(
         count(*) OVER () / current_setting('max_connections')::float8,
         count(*) OVER (PARTITION BY usesysid) / nullif(rolconnlimit, 0)::float8,
         count(*) OVER (PARTITION BY datid) / nullif(datconnlimit, 0)::float8) AS is_crowded
-    FROM pg_stat_activity LEFT JOIN pg_roles ON pg_roles.oid = usesysid LEFT JOIN pg_database ON pg_database.oid = datid
+    FROM pg_stat_activity LEFT JOIN pg_stat_ssl USING (pid)
+      LEFT JOIN pg_roles ON pg_roles.oid = usesysid LEFT JOIN pg_database ON pg_database.oid = datid
     WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()
       AND NOT (client_addr IS NULL AND (rolsuper OR rolname = '${REPLICATION_ROLE}'))
       AND NOT starts_with(coalesce(rolname, ''), '${BREAK_GLASS_PREFIX}')
@@ -260,7 +268,7 @@ export const TERMINATE_CLIENTS_QUERY = `
   SELECT pid FROM clients WHERE CASE
     WHEN is_waiting AND NOT $1::text::boolean
       AND (NOT is_crowded OR EXISTS (SELECT FROM clients WHERE is_earlier AND NOT is_waiting)) THEN true
-    WHEN is_waiting OR is_earlier THEN pg_terminate_backend(pid) IS NULL
+    WHEN is_waiting OR is_earlier OR may_be_misrouted THEN pg_terminate_backend(pid) IS NULL
   END`;
 
 /**

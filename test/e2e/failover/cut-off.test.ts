@@ -137,6 +137,9 @@ describeLife(
         );
         expect(await asClient(life, [primary], "select count(*) from t where word = 'x'")).toBe("1");
         expect(await life.sql(primary, "show default_transaction_read_only")).toBe("on");
+        await life.until("a long query is left alone", async () =>
+          (await asClient(life, [primary], "select 'done' from pg_sleep(5)")).endsWith("done"),
+        );
 
         network?.mend();
         await Promise.all(others.map((other) => life.cluster.start(other)));

@@ -13,7 +13,7 @@ describePrimary((primary) => {
     return { sql, pid: row?.pid ?? 0 };
   };
 
-  test("applications are let go, even idle ones; later ones, superusers on the host and break-glass access stay", async () => {
+  test("applications are let go, even idle ones, and again if they come straight back; superusers on the host and break-glass access stay", async () => {
     const { server } = primary;
     server.sql("CREATE ROLE app LOGIN PASSWORD 'x'");
     server.sql("CREATE ROLE dba LOGIN SUPERUSER PASSWORD 'x'");
@@ -42,8 +42,12 @@ describePrimary((primary) => {
     };
     try {
       expect(await server.probe.terminateClients("spared", WAIT_MS_MAX)).toEqual([]);
-      await untilTrue("the clients' sessions have ended", () => left().length <= 3);
-      expect(left()).toEqual(["dbaOnHost", "breakGlass", "later"]);
+      await untilTrue("the earlier sessions have ended", () => left().length <= 3);
+      await untilTrue("the later session has ended", async () => {
+        await server.probe.terminateClients("spared", WAIT_MS_MAX);
+        return left().length <= 2;
+      });
+      expect(left()).toEqual(["dbaOnHost", "breakGlass"]);
     } finally {
       await Promise.all(Object.values(sessions).map(({ sql }) => sql.end({ timeout: 0 })));
     }
