@@ -21,7 +21,11 @@ import {
   statusOf,
 } from "../../decision/cluster-snapshot.ts";
 import { isUnreadyForPooler } from "../../decision/kubernetes/pooler-readiness.ts";
-import { type MissedWal, updateMissedWal } from "../../decision/replication/missed-wal.ts";
+import {
+  MISSED_WAL_AT_START,
+  type MissedWal,
+  updateMissedWal,
+} from "../../decision/replication/missed-wal.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { tryReadSnapshot } from "../http/read-snapshot.ts";
 
@@ -36,7 +40,7 @@ export class HealthObserver {
   readonly #ports: ApiPorts;
   #primaryLsn: Lsn | null = null;
   #lastAnswer: LastAnswer | null = null;
-  #missedWal: MissedWal | null = null;
+  #missedWal: MissedWal | null = MISSED_WAL_AT_START;
 
   constructor(ports: ApiPorts) {
     this.#ports = ports;

@@ -244,7 +244,7 @@ ${ownHost}  balance source
 
 /**
  * A standby that receives nothing cannot tell a partition from the loss of all other hosts. So it is the last
- * choice, after the primary, and keeps its readers only until another standby is current.
+ * choice, after the primary, and keeps its readers only until a standby is current or a primary accepts writes.
  */
 function readSections(prefix: string, request: HaproxyRequest): string {
   const { members } = request;
@@ -252,6 +252,12 @@ function readSections(prefix: string, request: HaproxyRequest): string {
   const server = serverWriter(prefix, request);
   const apiServers = lines(members, ({ name, apiAddress }) => server(name, apiAddress));
   const timing = `inter ${intervalMs}ms fastinter 100ms`;
+  const betterChoices = (checks: string) =>
+    lines(
+      members,
+      ({ name, postgresAddress }) =>
+        `${server(`${name}:${checks}`, withoutName(postgresAddress))} track ${prefix}_${checks}/${name} on-marked-up shutdown-backup-sessions`,
+    );
   return `# These checks find the standbys that are current. A member that fails them loses its readers.
 backend ${prefix}_standbys
 ${heldCheck("/replica?stale=refuse", request)}
@@ -267,11 +273,19 @@ listen ${prefix}_read
 ${balanceByHost(request)}
   acl no_standby nbsrv(${prefix}_standbys) eq 0
 ${routesToPrimary(prefix, members, "no_standby ")}\
+  use_backend ${prefix}_read_stale if no_standby
   option redispatch 1
-  option allbackups
   default-server on-marked-down shutdown-sessions
-${lines(members, ({ name, postgresAddress }) => `${server(name, postgresAddress)} track ${prefix}_standbys/${name} on-marked-up shutdown-backup-sessions`)}\
-${lines(members, ({ name, postgresAddress }) => `${server(`${name}:stale`, postgresAddress)} backup track ${prefix}_survivors/${name}`)}
+${lines(members, ({ name, postgresAddress }) => `${server(name, postgresAddress)} track ${prefix}_standbys/${name}`)}
+# Only the backup servers get sessions here. The others end those sessions when there is a better choice.
+backend ${prefix}_read_stale
+  balance source
+  hash-type consistent
+  option allbackups
+  option redispatch 1
+  default-server on-marked-down shutdown-sessions
+${lines(members, ({ name, postgresAddress }) => `${server(name, postgresAddress)} backup track ${prefix}_survivors/${name}`)}\
+${betterChoices("standbys")}${betterChoices("primary")}
 `;
 }
 

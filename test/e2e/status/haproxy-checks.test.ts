@@ -78,14 +78,23 @@ describe.skipIf(whyNoHaproxy !== null)(`HAProxy's checks (${whyNoHaproxy ?? "rea
     );
     expect((await reader()).host).toBe("m2");
 
-    m2.passes = [];
-    await Promise.all([untilSaid("orders_primary/m2 is DOWN"), untilSaid("orders_leader/m2 is DOWN")]);
-    const last = await reader();
-    expect(last.host).toBe(stale.name);
-
-    [other.passes, m2.passes] = [STANDBY, PRIMARY];
-    await Promise.all([once(last.socket, "close"), untilSaid("orders_leader/m2 is UP")]);
+    const readerWithoutPrimary = async () => {
+      m2.passes = [];
+      await Promise.all([untilSaid("orders_primary/m2 is DOWN"), untilSaid("orders_leader/m2 is DOWN")]);
+      const last = await reader();
+      expect(last.host).toBe(stale.name);
+      return last;
+    };
+    const untilPrimary = await readerWithoutPrimary();
+    m2.passes = PRIMARY;
+    await Promise.all([once(untilPrimary.socket, "close"), untilSaid("orders_leader/m2 is UP")]);
+    const untilStandby = await readerWithoutPrimary();
+    other.passes = STANDBY;
+    await once(untilStandby.socket, "close");
     expect((await reader()).host).toBe(other.name);
+
+    m2.passes = PRIMARY;
+    await Promise.all([untilSaid("orders_primary/m2 is UP"), untilSaid("orders_leader/m2 is UP")]);
     stale.isStale = false;
     await untilSaid(`orders_read/${stale.name} is UP`);
   });

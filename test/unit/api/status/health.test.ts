@@ -433,9 +433,10 @@ describe("health checks on a standby", () => {
     const PATHS = ["/replica", "/readiness", "/replica?lag=1GB", "/replica?stale=refuse"];
     const hostMs = stateOf().spec.timing.suspectMs;
 
-    function withoutStream() {
+    const WITHOUT_STREAM = statusOf(M2, { ...STANDBY, walReceiver: null });
+
+    function watchedStandby() {
       const fake = standby();
-      fake.local = statusOf(M2, { ...STANDBY, walReceiver: null });
       let nowMs = 100;
       const api = checkedApi({ ...fake.ports, clock: { ...fake.ports.clock, nowMs: () => nowMs } });
       const passingAfter = async (elapsedMs: number) => {
@@ -452,8 +453,34 @@ describe("health checks on a standby", () => {
       return { fake, passingAfter, setLeader };
     }
 
+    async function withoutStream() {
+      const watched = watchedStandby();
+      await watched.passingAfter(0);
+      watched.fake.local = WITHOUT_STREAM;
+      return watched;
+    }
+
+    test("a restart of its member does not make it current", async () => {
+      const { fake, passingAfter, setLeader } = watchedStandby();
+      fake.local = WITHOUT_STREAM;
+      fake.observations.clear();
+      setLeader(null);
+      expect(await passingAfter(0)).toEqual(["/replica", "/readiness"]);
+    });
+
+    test("a stream from another standby counts only while there is a leader", async () => {
+      const { fake, passingAfter, setLeader } = watchedStandby();
+      const upstream = fake.state?.members.find(({ id }) => id === M3)?.postgresAddress ?? "";
+      fake.local = statusOf(M2, { ...STANDBY, walReceiver: { upstream, status: "streaming" } });
+      setLeader(null);
+      expect(await passingAfter(0)).toEqual(PATHS);
+      expect(await passingAfter(2 * hostMs)).toEqual(["/replica", "/readiness"]);
+      setLeader(M1);
+      expect(await passingAfter(1)).toEqual(PATHS);
+    });
+
     test("without a leader: the lag is unknown after one heartbeat timeout, and it is stale after two", async () => {
-      const { fake, passingAfter, setLeader } = withoutStream();
+      const { fake, passingAfter, setLeader } = await withoutStream();
       fake.observations.clear();
       setLeader(null);
       expect(await passingAfter(0)).toEqual(PATHS);
@@ -467,13 +494,13 @@ describe("health checks on a standby", () => {
     });
 
     test("while the primary writes: the lag is known, and it becomes stale", async () => {
-      const { passingAfter } = withoutStream();
+      const { passingAfter } = await withoutStream();
       expect(await passingAfter(0)).toContain("/replica?stale=refuse");
       expect(await passingAfter(2 * hostMs)).toEqual(["/replica", "/replica?lag=1GB"]);
     });
 
     test("while the leader shows that nobody writes: it keeps its readers", async () => {
-      const { fake, passingAfter } = withoutStream();
+      const { fake, passingAfter } = await withoutStream();
       fake.observations.clear();
       await passingAfter(0);
       expect(await passingAfter(100 * hostMs)).toEqual(PATHS);
