@@ -1,48 +1,44 @@
 /**
  * Lets the temporary copy judge whether a load would compute what the application's sessions had computed. No
- * catalog records a session's settings, but the copy has their results in its generated columns and indexes.
+ * catalog records a session's settings, but the copy has their results. It checks its indexes, and hashes the rows
+ * with generated columns, which the load compares with its own.
  */
 import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { quoteSqlLiteral } from "../quote-sql.ts";
 import type { QueriedDatabase } from "./ask-catalog.ts";
 import { IS_PATHLESS } from "./code-procedures.ts";
+import { HASH_PROCEDURES } from "./compare-procedures.ts";
 import type { Load } from "./find-removed.ts";
-import { LOAD_SCHEMA, ROWS_SCHEMA } from "./load-procedures.ts";
+import { LOAD_SCHEMA } from "./load-procedures.ts";
 import { type OwnerSetting, settingsOf, useSettingsScript } from "./owner-settings.ts";
-import { usersCodeQuery } from "./removed-queries.ts";
+import { DROPPED, usersCodeQuery } from "./removed-queries.ts";
 
 /** A load that the copy has accepted, with what that judgement rests on. */
 export interface CheckedLoad extends Load {
   readonly settings: readonly OwnerSetting[];
   /** The result of `premises_of` in the copy, by the table's OID. */
   readonly premises: ReadonlyMap<number, string>;
+  /** The sum of the old rows' hashes, by the OID of a table with stored generated columns. */
+  readonly hashes: ReadonlyMap<number, bigint>;
+}
+
+/** What `check_rows` has found for one source of a table's rows. */
+interface Finding extends Record<"why" | "hash", string | null> {
+  readonly oid: number;
 }
 
 const REASONS_MAX = 5;
 
-const CHECK_PROCEDURES = `
+const CHECK_PROCEDURES = `${HASH_PROCEDURES}
+
 -- The extension is created anew, so that no owner needs a privilege on a schema in which it was installed.
 DROP EXTENSION IF EXISTS amcheck CASCADE;
 SELECT 'CREATE EXTENSION amcheck SCHEMA ${LOAD_SCHEMA}' FROM pg_available_extensions WHERE name = 'amcheck' \\gexec
 
--- Fails with the code that amcheck has for a row which its index lacks.
-CREATE FUNCTION ${LOAD_SCHEMA}.require_same(is_same boolean) RETURNS void LANGUAGE plpgsql AS $$
-BEGIN IF NOT is_same THEN RAISE data_corrupted; END IF; END $$;
-
--- Inserts the rows into a twin of the table, as the load does, and compares the generated columns with the old ones.
-CREATE PROCEDURE ${LOAD_SCHEMA}.check_columns(target regclass, source regclass, owner name, home regnamespace) LANGUAGE plpgsql AS $$
-DECLARE given text; differences text;
-BEGIN
-  SELECT string_agg(quote_ident(attname) || ', ', '') FILTER (WHERE attgenerated = ''),
-    string_agg(format('pg_catalog.textne(ROW(twin.%1$I)::pg_catalog.text, ROW(stored.%1$I)::pg_catalog.text)', attname), ' OR ') FILTER (WHERE attgenerated = 's')
-  INTO given, differences FROM pg_attribute WHERE attrelid = target AND attnum > 0 AND NOT attisdropped;
-  CALL ${LOAD_SCHEMA}.run_as(owner, format('CREATE UNLOGGED TABLE ${ROWS_SCHEMA}.twin (LIKE %1$s INCLUDING GENERATED, guacamole_place pg_catalog.tid);
-    INSERT INTO ${ROWS_SCHEMA}.twin (%3$s guacamole_place) SELECT %3$s ctid FROM ONLY %2$s; SET extra_float_digits = 3;
-    SELECT ${LOAD_SCHEMA}.require_same(NOT EXISTS (
-      SELECT FROM ${ROWS_SCHEMA}.twin JOIN ONLY %2$s AS stored ON stored.ctid OPERATOR(pg_catalog.=) guacamole_place WHERE %4$s))',
-    target, source, given, differences), '{EXECUTE ON FUNCTION ${LOAD_SCHEMA}.require_same}', home);
-END $$;
+-- An owner's statement hands its result over in an error, because the superuser must not query a table that an owner has made.
+CREATE FUNCTION ${LOAD_SCHEMA}.raise_hash(hash numeric) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN RAISE SQLSTATE 'GU005' USING MESSAGE = coalesce(hash, 0); END $$;
 
 -- Has amcheck look up each row's recomputed entry in a B-tree. Since PostgreSQL 17 it does that without a search path, so the
 -- functions get the one that they have in the load: all of them in an insertion, and only some while a dropped index is
@@ -68,12 +64,12 @@ BEGIN
     '{EXECUTE ON FUNCTION ${LOAD_SCHEMA}.require_same}', home, false);
 END $$;
 
--- Returns why the rows of the source cannot be loaded exactly, or null. Each check is rolled back. What cannot be checked
--- is accepted only if it calls no function that a user has declared immutable.
-CREATE FUNCTION ${LOAD_SCHEMA}.why_inexact(target regclass, source regclass, is_dropped boolean, has_code_of_others boolean) RETURNS text LANGUAGE plpgsql AS $$
+-- Returns why the rows of the source cannot be loaded exactly, if so, and the sum of their hashes, if they have generated columns.
+-- Each check is rolled back. What cannot be checked is accepted only if it calls no function that a user has declared immutable.
+CREATE FUNCTION ${LOAD_SCHEMA}.check_rows(target regclass, source regclass, is_dropped boolean, has_code_of_others boolean, OUT why text, OUT hash numeric) LANGUAGE plpgsql AS $$
 DECLARE owner name; home oid; part record; obstacle text;
 BEGIN
-  IF pg_relation_size(source) = 0 THEN RETURN NULL; END IF;
+  IF pg_relation_size(source) = 0 THEN RETURN; END IF;
   SELECT rolname, relnamespace, has_code_of_others OR rolsuper AND EXISTS (SELECT FROM pg_proc JOIN pg_roles AS author ON author.oid = proowner
     WHERE pg_proc.oid = ANY (${LOAD_SCHEMA}.code_of_rows(target)) AND NOT author.rolsuper)
   INTO owner, home, has_code_of_others FROM pg_class JOIN pg_roles ON pg_roles.oid = relowner WHERE pg_class.oid = target;
@@ -86,24 +82,34 @@ BEGIN
     IF obstacle IS NULL THEN
       BEGIN
         PERFORM ${LOAD_SCHEMA}.prepare_tables(ARRAY[target::oid]);
-        IF part.index IS NULL THEN CALL ${LOAD_SCHEMA}.check_columns(target, source, owner, home);
+        IF part.index IS NULL THEN CALL ${LOAD_SCHEMA}.run_as(owner,
+          format('SELECT ${LOAD_SCHEMA}.raise_hash(pg_catalog.sum(%s)) FROM ONLY %s', ${LOAD_SCHEMA}.row_hash_of(target), source),
+          ARRAY['EXECUTE ON FUNCTION ${LOAD_SCHEMA}.hash_row, ${LOAD_SCHEMA}.raise_hash'], home);
         ELSE CALL ${LOAD_SCHEMA}.check_index(target, part.index, owner, home, is_dropped);
         END IF;
         RAISE SQLSTATE 'GU002';
       EXCEPTION WHEN SQLSTATE 'GU002' THEN NULL;
-      WHEN data_corrupted THEN RETURN format('%s of %s would get other values, because the settings of the role %I do not reproduce the old ones', part.name, target, owner);
+      WHEN SQLSTATE 'GU005' THEN hash := SQLERRM;
+      WHEN data_corrupted OR SQLSTATE 'GU004' THEN why := format('%s of %s would get other values, because the settings of the role %I do not reproduce the old ones, or a function reads a dropped partition', part.name, target, owner);
       WHEN insufficient_privilege THEN obstacle := SQLERRM;
-      WHEN OTHERS THEN RETURN format('%s of %s cannot be checked with the settings of the role %I: %s', part.name, target, owner, SQLERRM);
+      WHEN OTHERS THEN why := format('%s of %s cannot be checked with the settings of the role %I: %s', part.name, target, owner, SQLERRM);
       END;
     END IF;
     IF obstacle IS NOT NULL AND cardinality(part.functions) > 0 THEN
-      RETURN format('%s of %s calls %s, and cannot be checked: %s', part.name, target, array_to_string(part.functions, ', '), obstacle);
+      why := format('%s of %s calls %s, and cannot be checked: %s', part.name, target, array_to_string(part.functions, ', '), obstacle);
     END IF;
+    EXIT WHEN why IS NOT NULL;
   END LOOP;
-  RETURN NULL;
 END $$;`;
 
-/** Returns the load if the copy reproduces all that it would compute, and otherwise the reason against it. */
+/** The load attaches dropped partitions after it has built the indexes, so no function finds their rows in the parent. */
+const DETACH_DROPPED = `
+WITH detached AS (
+  UPDATE pg_class SET relispartition = false
+  WHERE relispartition AND relkind NOT IN ('i', 'I') AND (tableoid, oid) IN (TABLE ${DROPPED}) RETURNING oid)
+DELETE FROM pg_inherits WHERE inhrelid IN (TABLE detached);`;
+
+/** Returns the load if the copy has no objection to what it would compute, and otherwise the reason against it. */
 export async function checkComputed(copy: QueriedDatabase, load: Load): Promise<Result<CheckedLoad, string>> {
   const settings = await settingsOf(
     copy,
@@ -118,14 +124,26 @@ export async function checkComputed(copy: QueriedDatabase, load: Load): Promise<
     .flatMap(({ oid, sources, isDropped }) =>
       sources.map(
         (source) => `
-          SELECT to_json(why) FROM ${LOAD_SCHEMA}.why_inexact(${oid}::oid, ${quoteSqlLiteral(source)}, ${isDropped}, EXISTS (${usersCodeQuery([oid])})) AS why
-          WHERE why IS NOT NULL;`,
+          SELECT json_build_object('oid', ${oid}, 'why', why, 'hash', hash::text)
+          FROM ${LOAD_SCHEMA}.check_rows(${oid}::oid, ${quoteSqlLiteral(source)}, ${isDropped}, EXISTS (${usersCodeQuery([oid])}));`,
       ),
     );
-  const script = ["BEGIN;", useSettingsScript(settings), CHECK_PROCEDURES, ...checks, "ROLLBACK;"];
-  const reasons = checks.length === 0 ? [] : await copy.run(script.join("\n"));
-  if (reasons.length === 0) return ok({ ...load, settings, premises });
-  const listed = reasons.slice(0, REASONS_MAX).map((line) => String(parseJson(line)));
+  const script = [
+    "BEGIN;",
+    DETACH_DROPPED,
+    useSettingsScript(settings),
+    CHECK_PROCEDURES,
+    ...checks,
+    "ROLLBACK;",
+  ];
+  const lines = checks.length === 0 ? [] : await copy.run(script.join("\n"));
+  const findings = lines.map((line) => parseJson(line) as Finding);
+  const hashes = new Map<number, bigint>();
+  for (const { oid, hash } of findings)
+    if (hash !== null) hashes.set(oid, (hashes.get(oid) ?? 0n) + BigInt(hash));
+  const reasons = findings.flatMap(({ why }) => why ?? []);
+  if (reasons.length === 0) return ok({ ...load, settings, premises, hashes });
+  const listed = reasons.slice(0, REASONS_MAX);
   const rest = reasons.length > REASONS_MAX ? [`and so on, in ${reasons.length} tables`] : [];
   return err([...listed, ...rest].join("; "));
 }

@@ -40,7 +40,7 @@ CREATE FUNCTION ${LOAD_SCHEMA}.may_get_path(routine oid, owner name) RETURNS boo
   FROM pg_proc WHERE oid = routine $$;
 
 -- Returns what an insertion computes and stores: each index with an expression or a predicate, and the generated columns as one.
--- The functions are those that it calls and that come neither with PostgreSQL nor with an extension.
+-- The functions are those that it calls and that come neither with PostgreSQL, nor with an extension, nor with a range type.
 CREATE FUNCTION ${LOAD_SCHEMA}.computed_in(target oid) RETURNS TABLE (name text, index oid, functions regprocedure[]) LANGUAGE sql AS $$
   SELECT name, index, array_remove(array_agg(DISTINCT called.oid::regprocedure), NULL) FROM (
     SELECT format('the index %I', relname), oid, pg_class.tableoid, oid FROM pg_index JOIN pg_class ON oid = indexrelid
@@ -50,10 +50,10 @@ CREATE FUNCTION ${LOAD_SCHEMA}.computed_in(target oid) RETURNS TABLE (name text,
   LEFT JOIN pg_depend ON (classid, objid) = (catalog, object) AND refclassid IN ('pg_proc'::regclass, 'pg_operator'::regclass)
   LEFT JOIN pg_operator ON (pg_operator.tableoid, pg_operator.oid) = (refclassid, refobjid)
   LEFT JOIN pg_proc AS called ON called.oid = coalesce(oprcode::oid, refobjid) AND called.oid >= ${FIRST_NORMAL_OID}
-    AND NOT EXISTS (SELECT FROM pg_depend WHERE (classid, objid, deptype) = (called.tableoid, called.oid, 'e'))
+    AND NOT EXISTS (SELECT FROM pg_depend WHERE (classid, objid) = (called.tableoid, called.oid) AND deptype IN ('e', 'i'))
   GROUP BY name, index $$;
 
--- Returns a fingerprint of each thing that the copy's check of a table rests on, and that the load takes from the cluster.
+-- Returns a fingerprint of each thing that the copy's check of a table's indexes rests on, and that the load takes from the cluster.
 -- The superuser's session hands its own custom settings on to the owner.
 CREATE FUNCTION ${LOAD_SCHEMA}.premises_of(target oid) RETURNS jsonb LANGUAGE sql SET timezone = 'UTC' AS $$
   SELECT coalesce(jsonb_object_agg(premise, md5(state)), '{}')
@@ -62,7 +62,7 @@ CREATE FUNCTION ${LOAD_SCHEMA}.premises_of(target oid) RETURNS jsonb LANGUAGE sq
       ('the owner', owner::text), ('the search path', ${LOAD_SCHEMA}.path_for(owner, relnamespace))
     UNION ALL SELECT 'the setting ' || setting, '' FROM pg_db_role_setting, unnest(setconfig) AS setting WHERE split_part(setting, '=', 1) ~ '[.]'
       AND (setrole = 0 OR pg_get_userbyid(setrole) = session_user) AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
-  ) AS premises (premise, state) WHERE pg_class.oid = target $$;
+  ) AS premises (premise, state) WHERE pg_class.oid = target AND index IS NOT NULL $$;
 
 -- Fails if the table has got something since the time of the copy that the copy could therefore not check.
 CREATE PROCEDURE ${LOAD_SCHEMA}.require_premises(target regclass, checked jsonb) LANGUAGE plpgsql AS $$

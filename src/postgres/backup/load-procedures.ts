@@ -187,7 +187,8 @@ END $$;
 
 -- Inserts rows that were staged as text, because reading a value of a domain runs the domain's checks. The superuser
 -- names the types in a view, which evaluates nothing, so the owner needs no privilege on their schemas.
-CREATE PROCEDURE ${LOAD_SCHEMA}.insert_rows(target regclass, staged regclass, destination text = NULL) LANGUAGE plpgsql AS $$
+-- With old_hash, it fails unless the hashes of the stored rows add up to that.
+CREATE PROCEDURE ${LOAD_SCHEMA}.insert_rows(target regclass, staged regclass, destination text = NULL, old_hash numeric = NULL) LANGUAGE plpgsql AS $$
 DECLARE owner name; home oid; names text; casts text; insertion text; detail text;
   is_listing boolean := current_setting('${LISTING_SETTING}');
 BEGIN
@@ -198,7 +199,10 @@ BEGIN
   EXECUTE format('CREATE VIEW ${LOAD_SCHEMA}.typed AS SELECT %s FROM %s', concat_ws(', ', casts, CASE WHEN is_listing THEN 'ctid AS guacamole_place' END), staged);
   insertion := format('INSERT INTO %s %s OVERRIDING SYSTEM VALUE SELECT %s FROM ${LOAD_SCHEMA}.typed', coalesce(destination, target::text), '(' || names || ')', names);
   IF is_listing THEN CALL ${LOAD_SCHEMA}.list_refused(target::text, owner, home, insertion, '${LOAD_SCHEMA}.typed');
-  ELSE CALL ${LOAD_SCHEMA}.run_as(owner, insertion, '{SELECT ON ${LOAD_SCHEMA}.typed}', home);
+  ELSIF old_hash IS NULL THEN CALL ${LOAD_SCHEMA}.run_as(owner, insertion, '{SELECT ON ${LOAD_SCHEMA}.typed}', home);
+  ELSE CALL ${LOAD_SCHEMA}.run_as(owner, format('WITH added AS (%s RETURNING %s AS hash)
+      SELECT ${LOAD_SCHEMA}.require_same(coalesce(pg_catalog.sum(hash), 0) OPERATOR(pg_catalog.=) %L) FROM added', insertion, ${LOAD_SCHEMA}.row_hash_of(target), old_hash),
+    ARRAY['SELECT ON ${LOAD_SCHEMA}.typed', 'EXECUTE ON FUNCTION ${LOAD_SCHEMA}.hash_row, ${LOAD_SCHEMA}.require_same'], home);
   END IF;
   DROP VIEW ${LOAD_SCHEMA}.typed;
 EXCEPTION WHEN integrity_constraint_violation THEN

@@ -7,6 +7,7 @@ import { quoteSqlIdentifier, quoteSqlLiteral } from "../quote-sql.ts";
 import { programSessionSettings } from "../session-settings.ts";
 import type { CheckedLoad } from "./check-computed.ts";
 import { CODE_PROCEDURES } from "./code-procedures.ts";
+import { COMPARE_PROCEDURES } from "./compare-procedures.ts";
 import { CONFLICT_PROCEDURES } from "./conflict-procedures.ts";
 import { defineProcedures, WAYS_OUT_FOR_DATABASE, WAYS_OUT_FOR_TABLES } from "./define-procedures.ts";
 import type { Definitions } from "./dropped-definitions.ts";
@@ -83,6 +84,7 @@ export function loadScript(
   const verifications = existing.map(
     (table) => `CALL ${LOAD_SCHEMA}.verify_foreign_keys(${table.oid}::oid, '${stagedName(table)}');`,
   );
+  const insertions = load.tables.map((table) => insert(load, table));
   const listing = [
     "\\if :lists_conflicts",
     ...load.listings,
@@ -98,6 +100,7 @@ export function loadScript(
     OWNER_PROCEDURES,
     INSERT_PROCEDURES,
     CODE_PROCEDURES,
+    COMPARE_PROCEDURES,
     defineProcedures(WAYS_OUT_FOR_TABLES),
     CONFLICT_PROCEDURES,
     `CALL ${LOAD_SCHEMA}.require_free_names(${quoteSqlLiteral(JSON.stringify(load.addresses))}, 'guacamole_new_${context.token}');`,
@@ -115,7 +118,7 @@ export function loadScript(
         ({ oid, file, value }) =>
           `CALL ${LOAD_SCHEMA}.advance_sequence(${oid}::oid, ${value}, ${file}, ${transaction?.removedFiles.has(file) ?? false});`,
       ),
-    ...withDefinitions(context, load, load.tables.map(insert), listing),
+    ...withDefinitions(context, load, insertions, listing),
     ...verifications,
     `SELECT ${LOAD_SCHEMA}.execute(:'undo');`,
     `DROP SCHEMA ${LOAD_SCHEMA}, ${ROWS_SCHEMA} CASCADE;\nCOMMIT;`,
@@ -165,7 +168,7 @@ export function databaseScript(context: ScriptContext, load: CheckedLoad, databa
     `\\connect -reuse-previous=on ${quoteSqlIdentifier(`dbname=${quoteConninfoValue(to)}`)}\n${sessionPreamble(context.major)}`;
   const rows = load.tables.flatMap((table) => [
     ...stage(context, table),
-    `${insert(table)}\nDROP TABLE ${stagedName(table)};`,
+    `${insert(load, table)}\nDROP TABLE ${stagedName(table)};`,
   ]);
   const emptyName = `guacamole_empty_${context.token}`;
   return render(context, "brings a database back", [
@@ -177,6 +180,7 @@ export function databaseScript(context: ScriptContext, load: CheckedLoad, databa
     OWNER_PROCEDURES,
     INSERT_PROCEDURES,
     CODE_PROCEDURES,
+    COMPARE_PROCEDURES,
     defineProcedures(WAYS_OUT_FOR_DATABASE),
     ...withDefinitions(context, load, rows),
     `DROP SCHEMA ${LOAD_SCHEMA}, ${ROWS_SCHEMA} CASCADE;`,
@@ -231,8 +235,8 @@ function transfer({ encoding }: ScriptContext, table: TableRows, into: string, c
 /** A table that still exists is named by its OID, because it may have been renamed. */
 const targetOf = (table: TableRows) => (table.isDropped ? quoteSqlLiteral(table.name) : `${table.oid}::oid`);
 
-function insert(table: TableRows): string {
-  return `CALL ${LOAD_SCHEMA}.insert_rows(${targetOf(table)}, '${stagedName(table)}');`;
+function insert({ hashes }: CheckedLoad, table: TableRows): string {
+  return `CALL ${LOAD_SCHEMA}.fill_table(${targetOf(table)}, '${stagedName(table)}', ${hashes.get(table.oid) ?? "NULL"});`;
 }
 
 /**
@@ -270,6 +274,7 @@ function withDefinitions(
     useSettingsScript(load.settings),
     ...load.schemas,
     ...load.definitions.filter(({ isBeforeRows }) => isBeforeRows).map(run),
+    `INSERT INTO ${LOAD_SCHEMA}.unfilled SELECT unnest(ARRAY[${load.tables.map((table) => `${targetOf(table)}::regclass`)}]::regclass[]);`,
     ...rows,
     { fromCopy: sequenceValuesScript(load.leftOut) },
     ...afterRows.flatMap<Part>((each, at) => [

@@ -23,7 +23,8 @@ const FORMAT_SETTINGS = [
 /**
  * Fills the copy's table `settings` with what a login of each owner gets: the server's values, and then those of
  * all roles, the database, the role, and the role in the database. A name with a dot is a custom setting. Where
- * the superuser's session hides the server's value, that is taken from the files.
+ * the superuser's session hides the server's value, that is taken from the files. No view lists the server's custom
+ * settings, so the load inherits those from the primary.
  */
 export const READ_SETTINGS_SCRIPT = `
   WITH given (role, rank, name, value) AS (

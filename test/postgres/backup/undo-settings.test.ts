@@ -14,18 +14,20 @@ const WITH_REGION = wrapper("$1 || coalesce(nullif(current_setting('app.region',
 const ROWS = "INSERT INTO t (id, v) SELECT n, 'v' || n FROM generate_series(1, 20) AS n";
 const TABLE = "CREATE TABLE t (id int PRIMARY KEY, v text)";
 const GENERATED = "ALTER TABLE t ADD g text GENERATED ALWAYS AS (f(v)) STORED";
+const INDEX = "CREATE INDEX ON t (f(v))";
+const OTHER_VALUES = "a generated column of public.t would get other values";
 const MISTAKES = ["DELETE FROM t", "DROP TABLE t"];
 
 describe.each([...postgresMajors()])("the settings of an undo on PostgreSQL $major", (installation) => {
   const m1 = new RehearsedServer(installation, "pg_basebackup", { datestyle: "ISO, DMY" });
-  const { client, openAfter, expectUndone } = undoOn(m1, installation, SET_UP);
+  const { client, dump, openAfter, expectUndone } = undoOn(m1, installation, SET_UP);
   const asTenant = (...statements: readonly string[]) => m1.sql(["SET ROLE tenant", ...statements].join(";"));
 
   afterEach(() => {
     m1.sql(
       "ALTER DATABASE postgres RESET ALL; ALTER ROLE tenant RESET ALL; ALTER ROLE tenant IN DATABASE postgres RESET ALL",
       "ALTER ROLE postgres RESET timezone",
-      "DROP TABLE IF EXISTS t, other; DROP FUNCTION IF EXISTS f, guarded, lib.norm, public.norm",
+      "DROP TABLE IF EXISTS t, other, words; DROP FUNCTION IF EXISTS f, guarded, lib.norm, public.norm",
     );
   });
 
@@ -34,6 +36,14 @@ describe.each([...postgresMajors()])("the settings of an undo on PostgreSQL $maj
     expect(copy.text).toMatch(new RegExp(`cannot be undone exactly: .*${reason.source}`));
     expect(copy.text).not.toContain("load.sh");
     expect(copy.run("side-tables.sh")).toStartWith("20 old rows");
+  }
+
+  async function expectLoadFails(reason: string, ...statements: readonly string[]): Promise<void> {
+    await using copy = await openAfter(...statements);
+    const before = dump();
+    expect(copy.run()).toContain(reason);
+    expect(dump()).toBe(before);
+    expect(copy.run("side-tables.sh")).toEndWith("exit 0");
   }
 
   test("the settings of the database, the role, and the role in the database count, in that order", async () => {
@@ -91,7 +101,6 @@ describe.each([...postgresMajors()])("the settings of an undo on PostgreSQL $maj
   });
 
   test.each([
-    ["a generated column", GENERATED, /a generated column of public.t would get other values/],
     ["an index", "CREATE INDEX i ON t (f(v))", /the index i of public.t would get other values/],
     ["a predicate that admits more", "CREATE INDEX i ON t (id) WHERE f(v) LIKE '%us'", /index i .* other/],
     ["one that admits fewer", "CREATE INDEX i ON t (id) WHERE id < 9 OR f(v) LIKE '%eu'", /index i .* other/],
@@ -104,10 +113,15 @@ describe.each([...postgresMajors()])("the settings of an undo on PostgreSQL $maj
     await expectRefused("DROP TABLE t", reason);
   });
 
-  test("so is one that a built-in function reads, and one without which a function fails", async () => {
+  test.each(MISTAKES)("the load notices such a setting in a generated column after %s", async (mistake) => {
+    asTenant("SET app.region = 'eu'", WITH_REGION, TABLE, GENERATED, ROWS);
+    await expectLoadFails(OTHER_VALUES, mistake);
+  });
+
+  test("a setting that a built-in function reads is noticed, and one without which a function fails", async () => {
     asTenant("SET bytea_output = escape", TABLE, "CREATE INDEX i ON t ((v::bytea::text))", ROWS);
     await expectRefused("DROP TABLE t", /index i .* other values/);
-    asTenant("SET app.region = 'eu'", wrapper("current_setting('app.region')"), TABLE, GENERATED, ROWS);
+    asTenant("SET app.region = 'eu'", wrapper("current_setting('app.region')"), TABLE, INDEX, ROWS);
     await expectRefused("DROP TABLE t", /cannot be checked .*app.region/);
   });
 
@@ -144,11 +158,11 @@ describe.each([...postgresMajors()])("the settings of an undo on PostgreSQL $maj
 
   test("the load keeps the settings that were checked, and refuses what has changed since", async () => {
     m1.sql("ALTER ROLE tenant SET app.region = 'eu'");
-    asTenant("SET app.region = 'eu'", WITH_REGION, TABLE, GENERATED, ROWS);
+    asTenant("SET app.region = 'eu'", WITH_REGION, TABLE, GENERATED, INDEX, ROWS);
     await using copy = await openAfter("DELETE FROM t", "ALTER ROLE tenant SET app.region = 'asia'");
     for (const [change, reverse, premise] of [
       ["CREATE INDEX i ON t (f(v))", "DROP INDEX i", "public.f(text) in the index i"],
-      [wrapper("$1"), WITH_REGION, "public.f(text) in a generated column"],
+      [wrapper("$1 || 'eu'"), WITH_REGION, "public.f(text) in the index t_f_idx"],
       ["ALTER ROLE tenant SET search_path = lib", "ALTER ROLE tenant RESET search_path", "the search path"],
       ["ALTER DATABASE postgres SET app.x = 1", "ALTER DATABASE postgres RESET ALL", "the setting app.x=1"],
     ] as const) {
@@ -160,13 +174,64 @@ describe.each([...postgresMajors()])("the settings of an undo on PostgreSQL $maj
     expect(m1.sql("SELECT count(*) FROM t WHERE g = v || 'eu'")).toBe("20");
   });
 
+  test("a generated column notices that a function behind its own was replaced", async () => {
+    const norm = (body: string) =>
+      `CREATE OR REPLACE FUNCTION public.norm(text) RETURNS text IMMUTABLE RETURN ${body}`;
+    asTenant(norm("upper($1)"), wrapper("public.norm($1)"), TABLE, GENERATED, ROWS);
+    await expectLoadFails(OTHER_VALUES, "DELETE FROM t", norm("lower($1)"));
+  });
+
+  /** Returns the statements after which `f` reads a table. The load fills tables in the order of their names. */
+  const lookingUp = (table: string) =>
+    `CREATE TABLE ${table} AS SELECT 'v' || n AS v, 'found' AS word FROM generate_series(1, 20) AS n;
+      ${wrapper(`(SELECT word FROM public.${table} WHERE v = $1)`)}`;
+
+  test.each([
+    ["a generated column", GENERATED, OTHER_VALUES],
+    ["an index", INDEX, "a function has read public.words before its rows were back"],
+    ["a predicate", "CREATE INDEX ON t (id) WHERE f(v) = 'found'", "has read public.words before"],
+  ])("%s may read a table that is full, but not one that is filled later", async (_, part, reason) => {
+    asTenant(lookingUp("other"), TABLE, part, ROWS);
+    await expectUndone("TRUNCATE t, other");
+    expect(m1.sql("SET enable_seqscan = off; SELECT count(*) FROM t WHERE f(v) = 'found'")).toBe("20");
+    asTenant(lookingUp("words"), "CREATE INDEX ON words (v)");
+    await expectLoadFails(reason, "DELETE FROM t; DELETE FROM words");
+  });
+
+  test("an index may not read its own table, even through an exclusion constraint's index", async () => {
+    const table = "CREATE TABLE t (id int, v text, EXCLUDE USING hash (v WITH =))";
+    asTenant(wrapper("upper($1)"), table, ROWS, INDEX);
+    await expectUndone("DELETE FROM t");
+    asTenant(wrapper("(SELECT upper(v) FROM public.t WHERE v = $1)", "SET enable_seqscan = off"));
+    await expectLoadFails("has read public.t before", "DELETE FROM t");
+  });
+
+  test("an index may not read a dropped partition, which is attached only later", async () => {
+    asTenant(
+      "CREATE TABLE words (v text) PARTITION BY LIST (v); CREATE TABLE other PARTITION OF words DEFAULT",
+      "INSERT INTO words VALUES ('found')",
+      wrapper("(SELECT v FROM public.words)"),
+      `${TABLE}; ${INDEX}; ${ROWS}`,
+    );
+    await using copy = await openAfter("DROP TABLE t, words");
+    expect(copy.text).toMatch(/cannot be undone exactly: the index t_f_idx .* reads a dropped partition/);
+    expect(copy.text).not.toContain("load.sh");
+  });
+
+  test("the constructor of a user's range type is not taken for a user's function", async () => {
+    asTenant(
+      "CREATE TYPE span AS RANGE (subtype = int)",
+      `${TABLE}; ALTER TABLE t ADD EXCLUDE USING gist (span(id, id + 1) WITH &&); ${ROWS}`,
+    );
+    await expectUndone(...MISTAKES);
+  });
+
   test("one owner's custom setting does not change another's values", async () => {
     m1.sql("ALTER ROLE tenant SET app.region = 'eu'");
     m1.sql(`${wrapper("coalesce(current_setting('app.region', true), 'us')")};
       ${TABLE}; ${GENERATED}; ${ROWS}; ALTER TABLE t OWNER TO neighbour`);
     asTenant("CREATE TABLE other AS SELECT 1 AS id");
-    await using copy = await openAfter("DELETE FROM other; DELETE FROM t");
-    expect(copy.text).toMatch(/cannot be undone exactly: a generated column of public.t/);
+    await expectLoadFails(OTHER_VALUES, "DELETE FROM other; DELETE FROM t");
   });
 
   test("the copy does not run another role's code as the superuser", async () => {
@@ -203,7 +268,8 @@ describe.each([...postgresMajors()])("the settings of an undo on PostgreSQL $maj
     expect(inLost("SELECT count(*) FROM t WHERE g = v || 'eu'")).toBe("20\n");
     expect(inLost("SET app.region = 'asia'; INSERT INTO t VALUES (21, 'v')")).toBe("");
     await using copy = await openAfter("DROP DATABASE lost");
-    expect(copy.text).toMatch(/cannot be brought back exactly: a generated column of public.t.*pg_dump/s);
-    expect(copy.text).not.toContain("load.sh");
+    expect(copy.run()).toContain(OTHER_VALUES);
+    expect(m1.sql("SELECT count(*) FROM pg_database WHERE datname = 'lost'")).toBe("0");
+    expect(copy.text).toContain("pg_dump");
   });
 });
