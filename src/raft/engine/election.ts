@@ -19,12 +19,15 @@ type VoteResponse = Extract<Message, { type: "pre-vote-response" | "vote-respons
 
 /**
  * Advances the timers of a member that is not the leader. When the election timeout expires, the member
- * starts a pre-vote if it may campaign (Raft §5.2).
+ * starts a pre-vote if it may campaign (Raft §5.2). Any other member only forgets its leader, because a host
+ * learns from the lack of a leader that it may be cut off.
  */
 export function tickElection(state: EngineState, ticks: number): void {
   state.ticksSinceLeaderContact += ticks;
   state.electionElapsed += ticks;
-  if (state.electionElapsed >= state.electionTimeoutTicks && state.mayCampaign) startPreVote(state);
+  if (state.electionElapsed < state.electionTimeoutTicks) return;
+  if (state.mayCampaign) startPreVote(state);
+  else state.leaderId = null;
 }
 
 /**

@@ -78,6 +78,19 @@ describe("who may campaign", () => {
     expect(bench.take()).toMatchObject([{ type: "vote-response", isGranted: true }]);
   });
 
+  test("a learner forgets a silent leader, and knows it again from its next message", () => {
+    const bench = new Bench({ voters: [M2, M3], learners: [M1], term: 1 });
+    const leaderAfterHeartbeat = () => {
+      bench.receive(M2, 1, { type: "heartbeat", commit: 0 as LogIndex, round: 1 });
+      return bench.status.leaderId;
+    };
+    expect([leaderAfterHeartbeat(), bench.tick(200).status.leaderId, leaderAfterHeartbeat()]).toEqual([
+      M2,
+      null,
+      M2,
+    ]);
+  });
+
   test("a member outside all configurations that may count does not", () => {
     expect(new Bench({ entries: [configEntry(1, 1, [M2, M3])], commit: 1 }).tick(200).status.role).toBe(
       "follower",
