@@ -21,7 +21,7 @@ CREATE FUNCTION ${LOAD_SCHEMA}.row_hash_of(target regclass) RETURNS text LANGUAG
 
 export const COMPARE_PROCEDURES = `${HASH_PROCEDURES}
 
-CREATE UNLOGGED TABLE ${LOAD_SCHEMA}.unfilled (relation regclass PRIMARY KEY);
+CREATE UNLOGGED TABLE ${LOAD_SCHEMA}.unfilled (relation regclass PRIMARY KEY, first_scans jsonb);
 
 -- Returns how often this session has scanned each table that still lacks its rows. An insertion itself scans the indexes
 -- of exclusion constraints, so those count only once a query has locked them.
@@ -34,13 +34,19 @@ CREATE FUNCTION ${LOAD_SCHEMA}.scans_of_unfilled() RETURNS jsonb LANGUAGE sql AS
 -- Inserts a table's rows, and fails if their hashes do not add up to the old sum. An index's entries cannot be read back,
 -- and a rebuild would block the table's readers. So a table with a user's function in an index must not read an unfilled one.
 CREATE PROCEDURE ${LOAD_SCHEMA}.fill_table(target regclass, staged regclass, old_hash numeric) LANGUAGE plpgsql SET track_counts = on AS $$
-DECLARE hint text := 'Repair by hand from the side tables or the dump.'; read_early text;
-  scans jsonb := (SELECT ${LOAD_SCHEMA}.scans_of_unfilled() WHERE NOT current_setting('${LISTING_SETTING}')::boolean
-    AND EXISTS (SELECT FROM ${LOAD_SCHEMA}.computed_in(target) WHERE index IS NOT NULL AND cardinality(functions) > 0));
+DECLARE hint text := 'Repair by hand from the side tables or the dump.'; read_early text; scans jsonb;
 BEGIN
+  -- The scans count from the first table on, because its functions can make PostgreSQL compute and keep a constant of a later table's index.
+  IF (SELECT first_scans IS NULL FROM ${LOAD_SCHEMA}.unfilled WHERE relation = target) THEN
+    scans := ${LOAD_SCHEMA}.scans_of_unfilled();
+    UPDATE ${LOAD_SCHEMA}.unfilled SET first_scans = scans -> relation::text;
+  END IF;
   CALL ${LOAD_SCHEMA}.insert_rows(target, staged, old_hash => old_hash);
-  IF scans IS NOT NULL THEN
-    SELECT string_agg(key, ', ' ORDER BY key) INTO read_early FROM jsonb_each(${LOAD_SCHEMA}.scans_of_unfilled()) WHERE value <> scans -> key;
+  IF NOT current_setting('${LISTING_SETTING}')::boolean
+    AND EXISTS (SELECT FROM ${LOAD_SCHEMA}.computed_in(target) WHERE index IS NOT NULL AND cardinality(functions) > 0) THEN
+    scans := ${LOAD_SCHEMA}.scans_of_unfilled();
+    SELECT string_agg(relation::text, ', ' ORDER BY relation::text) INTO read_early
+    FROM ${LOAD_SCHEMA}.unfilled WHERE scans -> relation::text <> first_scans;
   END IF;
   IF read_early IS NOT NULL THEN
     RAISE 'an index of % could get other values, because a function has read % before its rows were back', target, read_early USING HINT = hint;

@@ -274,7 +274,7 @@ function withDefinitions(
     useSettingsScript(load.settings),
     ...load.schemas,
     ...load.definitions.filter(({ isBeforeRows }) => isBeforeRows).map(run),
-    `INSERT INTO ${LOAD_SCHEMA}.unfilled SELECT unnest(ARRAY[${load.tables.map((table) => `${targetOf(table)}::regclass`)}]::regclass[]);`,
+    `INSERT INTO ${LOAD_SCHEMA}.unfilled (relation) SELECT unnest(ARRAY[${load.tables.map((table) => `${targetOf(table)}::regclass`)}]::regclass[]);`,
     ...rows,
     { fromCopy: sequenceValuesScript(load.leftOut) },
     ...afterRows.flatMap<Part>((each, at) => [

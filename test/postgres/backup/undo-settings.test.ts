@@ -198,6 +198,19 @@ describe.each([...postgresMajors()])("the settings of an undo on PostgreSQL $maj
     await expectLoadFails(reason, "DELETE FROM t; DELETE FROM words");
   });
 
+  test("an index's constant may not be computed early, for a function of a table that is filled before", async () => {
+    asTenant(
+      "CREATE TABLE words AS SELECT 7 AS org",
+      "CREATE FUNCTION public.org() RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT org FROM public.words'",
+      TABLE,
+      "CREATE INDEX ON t ((id * 0 + public.org()))",
+      ROWS,
+      "CREATE FUNCTION public.known(int) RETURNS boolean STABLE LANGUAGE sql AS 'SELECT NOT EXISTS (SELECT FROM public.t WHERE id = -$1)'",
+      "CREATE TABLE a (id int CHECK (public.known(id))); INSERT INTO a VALUES (1)",
+    );
+    await expectLoadFails("public.words before its rows were back", "TRUNCATE a, t, words");
+  });
+
   test("an index may not read its own table, even through an exclusion constraint's index", async () => {
     const table = "CREATE TABLE t (id int, v text, EXCLUDE USING hash (v WITH =))";
     asTenant(wrapper("upper($1)"), table, ROWS, INDEX);
