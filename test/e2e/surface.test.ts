@@ -7,7 +7,7 @@ import { apiSurface, commandSurface } from "../support/releases/surface.ts";
 import { testedBinary } from "../support/tested-binary.ts";
 
 /** What "Action needed" of the changelog names as gone. */
-const REMOVED = /^guacamole adopt --complete$|^\w+ \/v1\/cluster\/takeover\b/;
+const REMOVED = /^guacamole adopt --complete$|^\w+ \/v1\/cluster\/takeover\b|code = "subscription-unsafe"$/;
 
 async function surfaceOf(binary: string, wanted?: readonly string[]): Promise<ReadonlySet<string>> {
   const life = new ClusterLife(makeCluster(1, newestPostgres(), undefined, binary));
