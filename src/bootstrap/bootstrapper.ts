@@ -177,7 +177,6 @@ export class Bootstrapper {
     this.#lastFormOrJoinRequest = () => this.#form();
     const formed = await this.#options.asOwner("POST", "/v1/form", {
       name: this.#options.config.clusterName,
-      requireTls: true,
     });
     if (!formed.ok) return this.#reportWaitReason("founding.needs-a-person", formed.error.why);
     // Nobody has seen the admin token of the new cluster, so it is revoked.

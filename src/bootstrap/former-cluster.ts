@@ -73,7 +73,7 @@ export function holdIfStorageWasUsed(
   { clusterName, backup }: Pick<BootstrapConfig, "clusterName" | "backup">,
   findings: readonly StorageFinding[] | null,
 ): BootstrapHold | null {
-  const formCommand = `'guacamole form --name ${clusterName} --require-tls'`;
+  const formCommand = `'guacamole form --name ${clusterName}'`;
   const findingWithData = findings?.find((each) => "has" in each);
   const evidence =
     findingWithData === undefined ? backup : `${findingWithData.place} has ${findingWithData.has}`;

@@ -164,7 +164,7 @@ export class LocalCluster {
   }
 
   /** Forms the cluster on the first member, and has the other members join it. @returns the admin token. */
-  async form(clusterName: string, formOptions: { readonly requireTls?: true } = {}): Promise<string> {
+  async form(clusterName: string, formOptions: { readonly requireTls?: boolean } = {}): Promise<string> {
     const [first, ...others] = this.members;
     if (first === undefined) throw new Error("a cluster has members");
     const { token } = await clientOf(first).post("/v1/form", {

@@ -175,7 +175,7 @@ class Demo {
     const startedAtMs = this.#ports.clock.nowMs();
     await Promise.all(this.#cluster.members.map((member) => this.#cluster.start(member)));
     this.print("three members run; PostgreSQL is not touched before 'init'");
-    this.#token = await this.#cluster.form("demo", { requireTls: true });
+    this.#token = await this.#cluster.form("demo");
     this.print("m1 formed the cluster, and m2 and m3 joined it");
     let phase = "";
     await this.#cluster.initialize((operation) => {

@@ -7,7 +7,8 @@ import { apiSurface, commandSurface } from "../support/releases/surface.ts";
 import { testedBinary } from "../support/tested-binary.ts";
 
 /** What "Action needed" of the changelog names as gone. */
-const REMOVED = /^guacamole adopt --complete$|^\w+ \/v1\/cluster\/takeover\b|code = "subscription-unsafe"$/;
+const REMOVED =
+  /^guacamole adopt --complete$|^\w+ \/v1\/cluster\/takeover\b|code = "subscription-unsafe"$|^post \/v1\/form 201\W+advice\b/;
 
 async function surfaceOf(binary: string, wanted?: readonly string[]): Promise<ReadonlySet<string>> {
   const life = new ClusterLife(makeCluster(1, newestPostgres(), undefined, binary));

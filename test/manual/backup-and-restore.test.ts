@@ -13,7 +13,7 @@ const customersOf = (story: ManualHosts) => new ExampleTable(story, "orders", "c
 describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
   part("the first backup is whole, and is called restorable", async (story) => {
     const m1 = story.host("m1");
-    await story.startCluster({ form: ["--require-tls"] });
+    await story.startCluster();
     await customersOf(story).create();
     await customersOf(story).moveToTablespace();
     await customersOf(story).fillTo(100);

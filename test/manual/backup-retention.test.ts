@@ -9,7 +9,7 @@ const page = new Page("docs/guide/backups.md", "docs/reference/archive-and-resto
 
 describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
   part("a backup within the window stays", async (story) => {
-    await story.startCluster({ form: ["--require-tls"] });
+    await story.startCluster();
     await setUpBackups(story);
     await story.untilWhole();
     expect(await page.run("dry-run", story.host("m2"))).toContain(

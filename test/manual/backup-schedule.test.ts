@@ -9,7 +9,7 @@ const page = new Page("docs/guide/backups.md");
 
 describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
   part("the schedule is set, and counts the backup that is there", async (story) => {
-    await story.startCluster({ form: ["--require-tls"] });
+    await story.startCluster();
     await setUpBackups(story);
     await page.run("schedule", story.host("m1"));
     const shown = await page.run("show", story.host("m2"));

@@ -72,7 +72,7 @@ async function untilMoved(story: ManualHosts, from: DebianHost): Promise<DebianH
 describeManual(import.meta.path, {}, (part) => {
   part("the connection strings lead past standbys to the primary, or to a standby", async (story) => {
     const m1 = story.host("m1");
-    await Promise.all([story.startCluster({ form: ["--require-tls"] }), story.addHost()]);
+    await Promise.all([story.startCluster(), story.addHost()]);
     await succeed(m1, `guacamole role set app --login && guacamole database set orders --owner app`);
     await succeed(m1, `echo ${LOGIN.password} | guacamole role password app`);
     await m1.succeed("guacamole", "switchover", "m3");

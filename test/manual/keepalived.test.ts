@@ -39,7 +39,7 @@ async function killMemberForGood(host: DebianHost): Promise<void> {
 describeManual(import.meta.path, { debian: 13 }, (part) => {
   part("the address is on the primary's host, and in its certificate", async (story) => {
     const m1 = story.host("m1");
-    await story.startCluster({ form: ["--require-tls"] });
+    await story.startCluster();
     page.configure("keepalived-keys", story.hosts);
     await Promise.all(
       story.hosts.map((host) =>

@@ -11,7 +11,7 @@ const COPIES = "SELECT count(*) FROM pg_replication_slots WHERE synced AND NOT t
 
 describeManual(import.meta.path, { major: 18 }, (part) => {
   part("another database gets the rows, and every change", async (story) => {
-    await story.startCluster({ form: ["--require-tls"] });
+    await story.startCluster();
     // conda-forge's clients look for the socket in /tmp, those of Debian's packages where it is.
     for (const host of story.hosts) await host.succeed("ln", "-s", "/run/postgresql/.s.PGSQL.5432", "/tmp");
     await salesOf(story).create();

@@ -27,7 +27,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
   let id = "";
 
   part("a key fits the next backup", async (story) => {
-    await story.startCluster({ form: ["--require-tls"] });
+    await story.startCluster();
     await customersOf(story).create();
     await customersOf(story).moveToTablespace();
     await customersOf(story).fillTo(100);

@@ -9,7 +9,7 @@ const page = new Page("docs/guide/monitoring.md", "docs/reference/alerts-and-met
 describeManual(import.meta.path, {}, (part) => {
   part("a killed primary is one alert, whose link leads to its remedy", async (story) => {
     const m1 = story.host("m1");
-    await story.startCluster({ form: ["--require-tls"] });
+    await story.startCluster();
     await page.run("files", m1);
     await page.write("configuration", m1);
     await page.run("restart", m1);

@@ -14,7 +14,7 @@ const UNKNOWN = /^.* is not known\b.*$/;
 
 describeManual(import.meta.path, {}, (part) => {
   part("m2 becomes the primary", async (story) => {
-    await story.startCluster({ form: ["--require-tls"] });
+    await story.startCluster();
     await story.untilWhole();
     await page.session("status", story.hosts, { varying: [REASON] });
     await page.session("switchover", story.hosts, { varying: [UNKNOWN] });

@@ -26,7 +26,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
   let moment = "";
 
   part("pgBackRest gets WAL and a backup", async (story) => {
-    await story.startCluster({ form: ["--require-tls"] });
+    await story.startCluster();
     await customersOf(story).create();
     await customersOf(story).fillTo(100);
 

@@ -66,7 +66,7 @@ describeManual(import.meta.path, {}, (part) => {
   part("an empty section gives each host a pooler", async (story) => {
     const m1 = story.host("m1");
     const keys = '[postgres]\ncertificate-names = ["10.0.0.9"]\n';
-    await Promise.all([story.startCluster({ keys, form: ["--require-tls"] }), story.addHost()]);
+    await Promise.all([story.startCluster({ keys }), story.addHost()]);
     await succeed(m1, "guacamole role set app --login && guacamole database set orders --owner app");
     await succeed(m1, `echo ${LOGIN.password} | guacamole role password app`);
     await story.sql(m1, "SET ROLE app; CREATE TABLE pooled (id bigserial PRIMARY KEY, note text)", "orders");

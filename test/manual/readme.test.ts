@@ -44,7 +44,7 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
 
   part("the members form a cluster", async (story) => {
     const m1 = story.host("m1");
-    await succeed(m1, "guacamole form --name orders --require-tls");
+    await succeed(m1, "guacamole form --name orders");
     for (const host of story.hosts.slice(1)) await story.join(host, m1);
     await succeed(m1, "guacamole init");
     await story.sql(await story.primary(), "CREATE TABLE seen AS SELECT 1");

@@ -10,7 +10,7 @@ const page = new Page("docs/guide/backups.md", "docs/reference/archive-and-resto
 
 describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
   part("the first backup is rehearsed", async (story) => {
-    await story.startCluster({ form: ["--require-tls"] });
+    await story.startCluster();
     await setUpBackups(story);
     expect(await page.run("rehearse", story.host("m1"))).toContain(wording("by-pg-amcheck"));
     await story.seen("the success is recorded", ({ rehearsal }) => rehearsal?.succeeded != null);

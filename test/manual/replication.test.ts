@@ -20,7 +20,7 @@ const untilAnswer = (story: ManualHosts, host: DebianHost, question: string, ans
 describeManual(import.meta.path, { members: 5, shared: ["/backup"] }, (part) => {
   part("m4 and m5 get their WAL from m3", async (story) => {
     const m1 = story.host("m1");
-    await story.startCluster({ form: ["--require-tls"] });
+    await story.startCluster();
     await ordersOf(story).create();
     await setUpBackups(story);
     await m1.succeed("guacamole", "switchover", "m1");

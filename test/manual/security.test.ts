@@ -70,7 +70,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     company = new CompanyCa(join(story.directory, "company"));
     // The hosts trust it, by a bundle alone.
     for (const host of story.hosts) host.write("/etc/ssl/certs/ca-certificates.crt", read(company.rootFile));
-    admin = await story.startCluster({ form: ["--require-tls"] });
+    admin = await story.startCluster();
     await new ExampleTable(story, "orders", "customers").create();
     const client = await story.addHost("client", "10.0.0.7");
     for (const host of [m1, client]) host.write(COMPANY_CA, read(company.rootFile));

@@ -90,7 +90,7 @@ async function formWithRelease(story: ManualHosts): Promise<void> {
     addKeys(host, "[pooler]\n");
     await host.succeed("dpkg", "--install", host.receive(released.file));
   }
-  await m1.succeed("guacamole", "form", "--name", "orders", "--require-tls");
+  await m1.succeed("guacamole", "form", "--name", "orders");
   for (const host of [m2, m3]) await story.join(host, m1);
   await succeed(m1, "guacamole init && guacamole pooler set --mode transaction --yes");
   await succeed(m1, "guacamole role set app --login && guacamole database set orders --owner app");

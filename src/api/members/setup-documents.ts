@@ -49,13 +49,12 @@ export const FormRequestSchema = t.Object(
     ),
     requireTls: t.Optional(
       t.Boolean({
-        description:
-          "Whether clients on other hosts need TLS to connect to PostgreSQL, until other rules are set",
-        default: false,
+        description: "Whether all clients need TLS to connect over the network, until other rules are set",
+        default: true,
       }),
     ),
   },
-  { ...NO_EXTRA_PROPERTIES, title: "FormRequest", examples: [{ name: "orders", requireTls: true }] },
+  { ...NO_EXTRA_PROPERTIES, title: "FormRequest", examples: [{ name: "orders" }] },
 );
 
 export const FormedSchema = t.Object(
@@ -64,11 +63,6 @@ export const FormedSchema = t.Object(
     memberId: t.String(),
     token: t.String({ description: "The first admin token. It is shown once, and not stored" }),
     caPem: t.String(),
-    advice: t.Optional(
-      t.Array(t.Object({ text: t.String(), hint: t.String() }), {
-        description: "Suggestions for a safer setup, as in the status",
-      }),
-    ),
   },
   { title: "Formed" },
 );

@@ -4,7 +4,6 @@ import { certificateFingerprint, parseJoinToken, secretMatches } from "../http/c
 import { action, plain } from "../http/endpoint.ts";
 import { ApiProblem, conflict, invalidField, refusalProblem } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
-import { TLS_ADVICE } from "../status/warnings.ts";
 import { FEATURE_LEVEL_HEADER } from "./request-admission.ts";
 import {
   AdmissionSchema,
@@ -29,11 +28,11 @@ export const setupRoutes = [
     answers: { 201: FormedSchema },
     takesKey: false,
     async run({ ports, caller: { asked }, body }) {
-      const requiresTls = body.requireTls ?? false;
+      const requiresTls = body.requireTls ?? true;
       const formed = await ports.form({ clusterName: body.name ?? "main", requiresTls, asked });
       if (!formed.ok) throw refusalProblem(formed.error);
       const { clusterId, memberId, token, caPem } = formed.value;
-      return { clusterId, memberId, token, caPem, advice: requiresTls ? [] : [TLS_ADVICE] };
+      return { clusterId, memberId, token, caPem };
     },
   }),
   action("POST /v1/join", {

@@ -199,7 +199,6 @@ export function describeLostMajority(snapshot: ClusterSnapshot): Warning[] {
  */
 export function describeAdvice(snapshot: ClusterSnapshot): ClusterDocument["advice"] {
   return [
-    ...adviceOnTls(snapshot.state),
     ...adviceOnConsumers(snapshot),
     ...adviceOnReadOnly(snapshot),
     ...adviceOnAlterSystem(snapshot),
@@ -221,18 +220,6 @@ function adviceOnConsumers(snapshot: ClusterSnapshot): ClusterDocument["advice"]
           },
         ],
   );
-}
-
-/**
- * The advice for a cluster that has the default `pg_hba.conf` rules and was formed without `--require-tls`.
- */
-export const TLS_ADVICE = {
-  text: "Clients on other hosts can connect to PostgreSQL without TLS, and then send their data unencrypted.",
-  hint: "'guacamole hba change 3 hostssl all all all scram-sha-256' requires TLS. If clients on a member's host use none, first run 'guacamole hba add host all all samehost scram-sha-256', and change rule 4 instead.",
-};
-
-function adviceOnTls({ spec, initialization, requiresTls }: ClusterState): ClusterDocument["advice"] {
-  return requiresTls === true || spec.access !== undefined || initialization === null ? [] : [TLS_ADVICE];
 }
 
 function describeBreakGlass({ breakGlass = [], tokens }: ClusterState): Warning[] {

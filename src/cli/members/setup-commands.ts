@@ -17,10 +17,11 @@ export function formCommand(ports: CliPorts) {
       "Starts a new cluster. This host is its first member. PostgreSQL is not touched. Prints the first admin token, which is shown once and never stored.",
     )
     .option("--name <cluster>", "name of the cluster", "main")
-    .option("--require-tls", "require TLS for PostgreSQL clients on other hosts")
+    .option("--require-tls", "require TLS of all clients that connect over the network", true)
+    .option("--no-require-tls", "also admit clients without TLS")
     .addHelpText(
       "after",
-      "\nExamples:\n  guacamole form --name orders --require-tls\n  guacamole form --output json | jq -r .token",
+      "\nExamples:\n  guacamole form --name orders\n  guacamole form --output json | jq -r .token",
     )
     .action(async (options) => {
       const { name, requireTls } = options;
@@ -39,11 +40,6 @@ export function formCommand(ports: CliPorts) {
           "",
           "Next: 'guacamole member add' here prints the join command for another host.",
           "When all hosts have joined, 'guacamole init' creates PostgreSQL.",
-          ...(formed.advice ?? []).flatMap(({ text, hint }) => [
-            "",
-            `advice: ${text}`,
-            `  After 'init': ${hint}`,
-          ]),
           "",
         ].join("\n"),
       );

@@ -60,7 +60,7 @@ const GETTING_STARTED_HELP = `\
 The first five minutes, on three hosts:
   guacamole doctor --config guacamole.toml    on each: check the host, change nothing
   guacamole run --config guacamole.toml       on each: start the member; PostgreSQL is not touched
-  guacamole form --name orders --require-tls  on the first: start the cluster; prints the admin token
+  guacamole form --name orders                on the first: start the cluster; prints the admin token
   guacamole member add                        on the first, for each other host: prints its join command
   guacamole join 10.0.0.1:8008 …              on the others: run the printed command
   guacamole init                              on any: create PostgreSQL on one host, clone it to the others

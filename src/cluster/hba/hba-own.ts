@@ -128,7 +128,10 @@ export function internalRules(
   ];
 }
 
-/** The default rules: applications log in by password, and only members may replicate. */
+/**
+ * The default rules of a cluster that does not require TLS: applications log in by password, and only members
+ * may replicate.
+ */
 export const DEFAULT_RULES: readonly HbaRule[] = [
   rule("local", "all", "all", "scram-sha-256"),
   rule("host", "replication", "all", "reject"),
@@ -136,26 +139,31 @@ export const DEFAULT_RULES: readonly HbaRule[] = [
 ];
 
 /**
- * The default rules of a cluster with `requiresTls`. As in `DEFAULT_RULES`, the third rule is the one for
- * other hosts, so scripts that change or remove rule 3 work with both lists.
+ * The default rules of a new cluster. As in `DEFAULT_RULES`, the third rule is the one for the network, so
+ * scripts that change or remove rule 3 work with every list.
  */
-const DEFAULT_TLS_RULES: readonly HbaRule[] = [
+const TLS_RULES: readonly HbaRule[] = [
   ...DEFAULT_RULES.slice(0, 2),
   rule("hostssl", "all", "all", "scram-sha-256"),
-  rule("host", "all", "all", "scram-sha-256", undefined, "samehost"),
 ];
 
 const DEFAULT_ACCESS: AccessSpec = { revision: 0, hba: DEFAULT_RULES };
-const DEFAULT_TLS_ACCESS: AccessSpec = { revision: 0, hba: DEFAULT_TLS_RULES };
+const TLS_ACCESS: AccessSpec = { revision: 0, hba: TLS_RULES };
+/** The default rules of a cluster that 0.8.0 or an earlier release has formed with required TLS. */
+const SAMEHOST_ACCESS: AccessSpec = {
+  revision: 0,
+  hba: [...TLS_RULES, rule("host", "all", "all", "scram-sha-256", undefined, "samehost")],
+};
 
-type AccessState = Pick<ClusterState, "spec" | "requiresTls">;
+export type AccessState = Pick<ClusterState, "spec" | "requiresTls">;
 
 /**
  * Returns the rules that members pass to their supervisors. If the result is undefined, they pass none, and
  * `DEFAULT_RULES` apply.
  */
 export function accessForMembers({ spec, requiresTls }: AccessState): AccessSpec | undefined {
-  return spec.access ?? (requiresTls === true ? DEFAULT_TLS_ACCESS : undefined);
+  if (spec.access !== undefined || requiresTls === undefined) return spec.access;
+  return requiresTls === "everywhere" ? TLS_ACCESS : SAMEHOST_ACCESS;
 }
 
 /** Returns the cluster's effective rules: the configured ones, or else its default rules. */

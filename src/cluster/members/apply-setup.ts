@@ -36,7 +36,7 @@ export function applyFormCluster(command: Command, change: ChangeOf<"form">): Ap
     failoverCount: 0,
     switchoverCount: 0,
     featureLevel: change.featureLevel,
-    ...(change.requiresTls === true ? { requiresTls: true } : {}),
+    ...(change.requiresTls === undefined ? {} : { requiresTls: change.requiresTls }),
   };
   return accept(
     state,

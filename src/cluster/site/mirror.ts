@@ -5,6 +5,7 @@
  */
 import { hashJson } from "../../base/json-hash.ts";
 import { COMMAND_BYTES_MAX } from "../command-codec.ts";
+import { accessInForce } from "../hba/hba-own.ts";
 import { type AccessSpec, OTHER_SITE_PREFIX } from "../hba/hba-rule.ts";
 import type { DatabaseSpec, RoleSpec } from "../roles/declared.ts";
 import type { ClusterState } from "../state.ts";
@@ -31,18 +32,17 @@ export interface Mirror extends MirroredAccess {
  * Returns the part of this site's spec that a linked standby cluster copies: the declared roles and
  * databases, and the rules for client connections.
  */
-export function mirrorOf({
-  spec: { declared, access },
-  requiresTls,
-  powerfulRoles = null,
-  fromFiles,
-}: ClusterState): Mirror {
+export function mirrorOf(state: ClusterState): Mirror {
+  const { spec, requiresTls, powerfulRoles = null, fromFiles } = state;
+  const { declared } = spec;
+  // The default rules of a new cluster are spelled out, because a site of 0.8.0 has other ones.
+  const access = requiresTls === "everywhere" ? accessInForce(state) : spec.access;
   return {
     roles: mirroredItemsOf(declared?.roles && withoutOneTimeDrops(declared.roles)),
     databases: mirroredItemsOf(declared?.databases),
     drift: declared?.drift ?? "correct",
     access: access === undefined ? null : withoutRevision(access),
-    requiresTls: requiresTls === true,
+    requiresTls: requiresTls !== undefined,
     powerfulRoles,
     ...(fromFiles && { fromFiles }),
   };

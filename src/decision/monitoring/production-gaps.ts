@@ -4,9 +4,7 @@
  */
 import { STANZA_NAME_PATTERN } from "../../cluster/backup/backup-tool.ts";
 import { hasProtection, membersWithArchivingOff } from "../../cluster/backup/protections.ts";
-import { covers } from "../../cluster/hba/hba-lint.ts";
-import { accessForMembers, accessInForce } from "../../cluster/hba/hba-own.ts";
-import type { HbaRule } from "../../cluster/hba/hba-rule.ts";
+import { findPlainTextRule } from "../../cluster/hba/plain-text.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { isJobPending } from "../backup/decide-job.ts";
@@ -25,11 +23,9 @@ export interface ProductionGap {
 const SCHEDULE_OPTIONS = "--full '0 2 * * *' --rehearse '0 4 * * sun'";
 /** The smallest number of failure domains with which a majority survives the loss of any one. */
 const FAILURE_DOMAINS_MIN = 3;
-/** Matches the addresses of a `pg_hba.conf` rule that admit only clients on the server's own host. */
-const LOCAL_ADDRESS = /^(?:samehost|localhost|127\.[\d.]+\/(?:[89]|[1-3]\d)|::1\/128)$/;
 
 /**
- * Returns the cluster's gaps. On a standby cluster, it returns only the ones that can be closed on that site.
+ * Returns the cluster's gaps.
  * @param statuses the last status of each member that has reported.
  */
 export function productionGaps(
@@ -137,24 +133,14 @@ function notificationGap(statuses: readonly MemberStatus[]): ProductionGap | nul
 }
 
 function tlsGap(state: ClusterState): ProductionGap | null {
-  // A linked standby cluster gets its `pg_hba.conf` rules from the primary site.
-  if (state.following != null && state.link != null) return null;
-  const rules = accessInForce(state).hba;
-  const allowsUnencrypted = (rule: HbaRule, at: number) =>
-    ["host", "hostnossl", "hostnogssenc"].includes(rule.type) &&
-    rule.method !== "reject" &&
-    !LOCAL_ADDRESS.test(rule.address ?? "") &&
-    !rules.slice(0, at).some((earlier) => covers(earlier, { ...rule, type: "hostnossl" }));
-  const ruleNumber = rules.findIndex(allowsUnencrypted) + 1;
-  if (ruleNumber === 0) return null;
+  const rule = findPlainTextRule(state);
+  if (rule === null) return null;
+  const isMirroring = state.following != null && state.link != null;
   return {
     code: "tls",
-    text: `TLS is not required: rule ${ruleNumber} lets clients on other hosts send their data unencrypted.`,
-    command:
-      accessForMembers(state) === undefined
-        ? `guacamole hba change ${ruleNumber} hostssl all all all scram-sha-256`
-        : `guacamole hba add hostnossl all,replication all all reject --at ${ruleNumber}`,
-    note: "Clients without TLS are refused then.",
+    text: `TLS is not required: ${rule.text}.`,
+    command: rule.command,
+    note: `${isMirroring ? "Run it at the primary site, whose rules this site copies. " : ""}Clients without TLS are refused then.`,
   };
 }
 

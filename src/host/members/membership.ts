@@ -89,7 +89,7 @@ export async function formCluster(
         createdAtMs: clock.wallMs(),
       },
       featureLevel: FEATURE_LEVEL,
-      ...(requiresTls ? { requiresTls } : {}),
+      ...(requiresTls ? { requiresTls: "everywhere" } : {}),
     },
     asked: { ...asked, member: memberId },
   };

@@ -29,6 +29,16 @@ export function renderPoolerHba(
   return [`local all ${POOLER_ROLE} trust`, ...rules.flatMap(renderRule), ""].join("\n");
 }
 
+/** Checks whether the rules may admit a client that does not use TLS. */
+export function admitsPlainText(rules: readonly PooledRule[]): boolean {
+  const isForEverybody = ({ databases, users, address }: PooledRule) =>
+    databases === null && users === null && address === "all";
+  const decidingRule = rules.find(
+    (rule) => rule.type !== "hostssl" && (rule.method !== "reject" || isForEverybody(rule)),
+  );
+  return decidingRule !== undefined && decidingRule.method !== "reject";
+}
+
 /** Translates a rule, so that it matches the `NAME_ro` names of the databases that it applies to. */
 function rulesForReaders(
   { databases, isSameUser, ...rule }: PooledRule,

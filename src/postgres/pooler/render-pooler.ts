@@ -26,7 +26,7 @@ import {
   reservePoolSizeOf,
   UNLIMITED,
 } from "./pool-limits.ts";
-import { renderPoolerHba } from "./render-pooler-hba.ts";
+import { admitsPlainText, renderPoolerHba } from "./render-pooler-hba.ts";
 import { userLines } from "./render-pooler-users.ts";
 
 /**
@@ -361,8 +361,11 @@ function accessSettingsOf({ access, avoidsNames }: PoolerSettings, paths: Pooler
     auth_file: pathOf(FILES.users),
     auth_user: POOLER_ROLE,
     auth_query: authQuery(null),
-    // The HBA rules decide which clients need TLS.
-    client_tls_sslmode: "prefer",
+    // The HBA rules decide which clients need TLS. If all do, `require` makes PgBouncer tell a client "SSL
+    // required" instead of "login rejected".
+    client_tls_sslmode: [access.primaryRules, access.standbyRules].some(admitsPlainText)
+      ? "prefer"
+      : "require",
     client_tls_protocols: access.needsTls13 === true ? "tlsv1.3" : "secure",
     client_tls_cert_file: paths.certificateFile,
     client_tls_key_file: paths.keyFile,

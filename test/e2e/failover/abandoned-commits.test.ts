@@ -43,8 +43,9 @@ class Crowd {
     { username: user, ...login }: typeof LOGIN,
   ): Promise<void> {
     const server = { host: host.address, port: postgresPort };
+    const ssl = { rejectUnauthorized: false };
     for (; !this.#isOver; await Bun.sleep(RETRY_MS)) {
-      const [client, id] = [new pg.Client({ ...server, ...login, user }), ++lastId];
+      const [client, id] = [new pg.Client({ ...server, ...login, user, ssl }), ++lastId];
       client.on("error", () => client.connection.stream.destroy());
       try {
         await client.connect();

@@ -78,7 +78,7 @@ describeLife(
   () => makeCluster(3),
   (part) => {
     part("are guacamole's defaults at first", async (life) => {
-      await life.bringUp("orders", { requireTls: true });
+      await life.bringUp("orders");
       await life.startWriting();
       const primary = await life.primary();
       for (const sql of [
@@ -94,7 +94,7 @@ describeLife(
       expect(shown).toMatchObject({ isDefault: true, warnings: [] });
     });
 
-    part("let in clients on other hosts over TLS only", async (life) => {
+    part("let in clients over TLS only", async (life) => {
       const primary = await life.primary();
       expect(await greeting(primary, "app", false)).toContain("no pg_hba.conf entry");
       expect(await greeting(primary, "app", true)).toContain("SCRAM-SHA-256");

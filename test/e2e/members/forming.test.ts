@@ -50,11 +50,10 @@ describeLife(
   "a cluster whose hosts have something in the way",
   () => makeCluster(2),
   (part) => {
-    let formed = "";
-
     part("is formed by the same command once the cause is gone, with a token that works", async (life) => {
       const first = life.cluster.member("m1");
-      formed = await repeatThroughObstacles(life, first, ["form", "--name", "orders"]);
+      const command = ["form", "--name", "orders", "--no-require-tls"];
+      const formed = await repeatThroughObstacles(life, first, command);
       const answer = await fetch(`https://127.0.0.1:${first.apiPort}/v1/tokens`, {
         headers: { authorization: `Bearer ${/gcm_\S+/.exec(formed)?.[0]}` },
         tls: { ca: readFileSync(join(first.directory, "member", "tls", "ca.crt"), "utf8") },
@@ -74,18 +73,10 @@ describeLife(
       expect((await life.now()).members.map(({ name }) => name)).toEqual(["m1", "m2"]);
     });
 
-    part("lets in clients without TLS, until the command that form and status print is run", async (life) => {
-      const explain = ["hba", "explain", "--user", "app", "--address", "192.0.2.7"];
-      const [printed = "", words = ""] = /'guacamole (hba change [^']+)'/.exec(formed) ?? [];
-      expect(await life.command("status")).toContain(`${printed} ${wording("requires-tls")}`);
-      expect(await life.command(...explain)).toContain(wording("hba-method-decides", "scram-sha-256"));
-
-      await life.command(...words.split(" "));
-      expect(await life.command(...explain)).toContain(wording("connection-is-refused"));
-      expect(await life.command(...explain, "--ssl")).toContain(
+    part("lets in clients without TLS, as --no-require-tls has asked", async (life) => {
+      expect(await life.command("hba", "explain", "--user", "app", "--address", "192.0.2.7")).toContain(
         wording("hba-method-decides", "scram-sha-256"),
       );
-      expect(await life.command("status")).not.toContain(wording("without-tls"));
     });
   },
 );

@@ -68,7 +68,7 @@ describeLife(
   (part) => {
     part("it says nothing before there is a cluster, and then all four", async (life) => {
       expect(await findings(life)).toEqual([]);
-      await life.bringUp("orders");
+      await life.bringUp("orders", { requireTls: false });
       await untilLine(life, "tls", true);
       // Whether the buffers are named depends on the memory of this machine.
       expect((await findings(life)).flatMap(({ code }) => (code === "buffers" ? [] : code))).toEqual([

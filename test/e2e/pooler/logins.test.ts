@@ -379,7 +379,9 @@ describeLife(
         );
         for (const address of ["127.0.7.9", "127.0.9.1", "127.0.0.1"])
           expect(await from(life, address, login)).toContain(REJECTED);
-        expect(await from(life, "127.0.7.1", { ...login, more: "sslmode=disable" })).toContain(REJECTED);
+        expect(await from(life, "127.0.7.1", { ...login, more: "sslmode=disable" })).toContain(
+          "SSL required",
+        );
       }
       expect(await from(life, "127.0.8.1", readers)).toBe("in");
       expect(await from(life, "127.0.8.1")).toContain(REJECTED);

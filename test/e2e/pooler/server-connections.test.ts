@@ -46,7 +46,8 @@ async function withClient(life: ClusterLife, database: string, use: (client: Ope
 
 /** The columns that a new client gets from a prepared statement. */
 async function preparedColumns(life: ClusterLife): Promise<number> {
-  const client = new pg.Client({ ...APP, host: m2(life).host.address, port: m2(life).poolerPort });
+  const place = { host: m2(life).host.address, port: m2(life).poolerPort };
+  const client = new pg.Client({ ...APP, ...place, ssl: { rejectUnauthorized: false } });
   await client.connect();
   const asked = client.query({ name: "all", text: "SELECT * FROM migrated" });
   return (await asked.finally(() => client.end())).fields.length;

@@ -133,7 +133,7 @@ describeLife(
       ] as const)
         expect(Bun.spawnSync([...host(index).enter, "sh", "-c", command]).stderr.toString()).toBe("");
       for (const { command } of drivers) command(life.cluster.root);
-      await life.bringUp("e2e", { requireTls: true });
+      await life.bringUp("e2e");
       const name = (text: string) => `"${text.replaceAll('"', '""')}"`;
       const roles = [...new Set(drivers.map(userOf))].map(
         (user) => `ROLE ${name(user)} LOGIN PASSWORD '${PASSWORD}'`,

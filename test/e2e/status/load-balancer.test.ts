@@ -147,6 +147,7 @@ async function standbyAnswers(port: number): Promise<boolean | null> {
     host: "127.0.0.1",
     port,
     ...LOGIN,
+    ssl: "require",
     max: 1,
     connect_timeout: 5,
     onnotice: () => undefined,

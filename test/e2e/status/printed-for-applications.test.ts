@@ -143,7 +143,7 @@ describeLife(
         writeFileSync(caFile, await life.command("certificates", "ca"));
         for (const [way, refusal] of [
           [toServer(), "no encryption"],
-          [toPooler(), "login rejected"],
+          [toPooler(), "SSL required"],
         ] as const) {
           const { text, notices } = await dsn(life, "--format", "node-postgres", ...way);
           expect(await outputOf(["node", NODE_LOGIN, text])).toContain(refusal);

@@ -100,18 +100,14 @@ export class ManualHosts extends DebianCluster {
   /**
    * The cluster 'orders' runs on these hosts, and the first is its primary. It has no roles and no databases.
    *
-   * @param keys further keys of guacamole.toml. @param form further options of `guacamole form`.
+   * @param keys further keys of guacamole.toml.
    * @returns the admin token.
    */
-  async startCluster({
-    hosts = this.hosts,
-    keys = "",
-    form = [] as readonly string[],
-  } = {}): Promise<string> {
+  async startCluster({ hosts = this.hosts, keys = "" } = {}): Promise<string> {
     const [first, ...others] = hosts;
     if (first === undefined) throw new Error("a cluster needs a host");
     await this.startGuacamole(hosts, keys);
-    const formed = await first.succeed("guacamole", "form", "--name", "orders", ...form);
+    const formed = await first.succeed("guacamole", "form", "--name", "orders");
     for (const host of others) await this.join(host, first);
     await first.succeed("guacamole", "init");
     return tokenIn(formed);

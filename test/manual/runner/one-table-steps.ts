@@ -50,7 +50,7 @@ export function tellOneTable(
   setUp: (story: ManualHosts) => Promise<void>,
 ): void {
   part("under a load, three mistakes are made, with a failover in between", async (story) => {
-    await story.startCluster({ form: ["--require-tls"] });
+    await story.startCluster();
     await new ExampleTable(story, "orders", "unused").create();
     await setUp(story);
     await makeM1Primary(story);

@@ -32,7 +32,8 @@ const FORBIDDEN = {
 };
 
 /** The words of PostgreSQL for a rule that rejects and for no rule at all, and those of PgBouncer. */
-const BY_THE_RULES = /FATAL: +(pg_hba\.conf rejects connection|no pg_hba\.conf entry|login rejected)/;
+const BY_THE_RULES =
+  /FATAL: +(pg_hba\.conf rejects connection|no pg_hba\.conf entry|login rejected|SSL required)/;
 
 /** A login that fails for another reason, such as a server that is down or a wrong password, proves nothing. */
 export function verdictOn({ exitCode, stderr }: Run): "admitted" | "refused" | "unknown" {

@@ -3,7 +3,7 @@ import type { ClusterLife } from "../cluster-life.ts";
 
 /** Brings up a cluster of `OWN_BACKUPS.makeCluster` with what a cluster in use has: zones, an archive, a schedule, and a backup. */
 export async function furnish(life: ClusterLife): Promise<void> {
-  await life.bringUp("orders", { requireTls: true });
+  await life.bringUp("orders");
   for (const [at, { name }] of life.cluster.members.entries())
     await life.command("member", "set", name, "--zone", "abc".charAt(at));
   await OWN_BACKUPS.setUp(life);

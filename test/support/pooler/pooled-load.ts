@@ -34,8 +34,9 @@ export class NodeLoad {
       await life.until("readers have the table", async () => (await read()).exitCode === 0);
     }
     const names = [...Array(writers).fill(APP.database), ...Array(readers).fill(`${APP.database}_ro`)];
+    const login = { ...APP, ssl: { rejectUnauthorized: false }, application_name: "load" };
     const clients = members.flatMap(({ host, poolerPort: port }) =>
-      names.map((database) => ({ ...APP, host: host.address, port, database, application_name: "load" })),
+      names.map((database) => ({ ...login, host: host.address, port, database })),
     );
     const load = new NodeLoad(life, clients, restMs);
     await load.untilRowsArrive();

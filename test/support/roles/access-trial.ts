@@ -397,6 +397,7 @@ export class AccessTrial {
     const sql = openPool({
       host: this.#member.host.address,
       port: this.#member.postgresPort,
+      ssl: "require",
       database: "shop",
       username: `${this.#real(role)}${login}`,
       password,

@@ -16,14 +16,10 @@ function commandFor(code: string, over: Partial<ClusterState>, more: Partial<Mem
   )?.command;
 }
 
-test("a site that follows is not told of rules or of rehearsals, and a drill of nothing", () => {
+test("a site that follows is not told of rehearsals, and a drill of nothing", () => {
   const follows = { reign: null, following: {} as StandbyClusterState, link: {} as Link };
   const cluster = { archive_mode: "on", archive_command: "push %p", restore_command: "get %f %p" };
   const spec = { ...BARE.spec, postgres: { parameters: { cluster } } };
-  expect([commandFor("tls", follows), commandFor("tls", { ...follows, link: null })]).toEqual([
-    undefined,
-    expect.any(String),
-  ]);
   expect(commandFor("rehearsed-backup", { ...follows, spec })).toStartWith("guacamole backup set --full");
   const scheduled = { ...spec, backups: { schedule: { full: "@daily" } } };
   expect(commandFor("rehearsed-backup", { ...follows, spec: scheduled })).toBeUndefined();
@@ -47,12 +43,21 @@ test("TLS is judged by the rules in force", () => {
   });
   const judged = (...hba: HbaRule[]) =>
     commandFor("tls", { spec: { ...BARE.spec, access: { revision: 1, hba } } });
-  expect(commandFor("tls", { requiresTls: true })).toBeUndefined();
+  expect(commandFor("tls", { requiresTls: "everywhere" })).toBeUndefined();
+  expect(commandFor("tls", { requiresTls: true })).toBe("guacamole hba remove 4");
+  expect(commandFor("tls", {})).toBe("guacamole hba change 3 hostssl all all all scram-sha-256");
+  expect(judged(rule("hostssl", "all"), rule("host", "samehost"))).toEndWith("reject --at 2");
   expect(
     judged(rule("host", "127.0.0.1/32"), rule("hostssl", "all"), rule("host", "all", "reject")),
   ).toBeUndefined();
   expect(judged(rule("hostnossl", "all", "reject"), rule("host", "all"))).toBeUndefined();
   expect(judged(rule("hostnossl", "10.0.0.0/8", "reject"), rule("host", "all"))).toEndWith("--at 2");
+});
+
+test("a linked site names the plain text that it has copied, and where to end it", () => {
+  const follows = { reign: null, following: {} as StandbyClusterState, link: {} as Link };
+  const gap = productionGaps({ ...BARE, ...follows }, []).find(({ code }) => code === "tls");
+  expect(gap?.note).toContain("primary site");
 });
 
 test("a receiver counts while it accepts, and metrics while they are fetched again and again", () => {

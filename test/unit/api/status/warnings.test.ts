@@ -4,10 +4,9 @@ import {
   describeForeignTimeline,
 } from "../../../../src/api/backup/describe-archive.ts";
 import { describeRetainedData } from "../../../../src/api/members/describe-retained-data.ts";
-import { describeAdvice, describeWarnings } from "../../../../src/api/status/warnings.ts";
+import { describeWarnings } from "../../../../src/api/status/warnings.ts";
 import type { LogIndex } from "../../../../src/base/ids.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
-import type { ClusterState } from "../../../../src/cluster/state.ts";
 import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import {
@@ -43,18 +42,6 @@ test("a lost majority is reported with the way out, and an election is not", () 
   expect(seen([], null)).toMatchObject([{ hint: expect.stringContaining("recover set-address m1=ADDRESS") }]);
   expect(seen([M2], null)).toEqual([]);
   expect(seen([], M2)).toEqual([]);
-});
-
-test("of a cluster that does not require TLS let in clients without TLS, and status says how to change that", () => {
-  const state = stateOf();
-  const advice = (of: ClusterState) =>
-    describeAdvice({ state: of, observations: new Map() } as unknown as ClusterSnapshot).filter(({ text }) =>
-      text.includes("TLS"),
-    );
-  // Not `toMatchObject`: it writes its matchers into the object, which all answers share.
-  expect(advice(state).map(({ hint }) => hint)).toEqual([expect.stringContaining("hba change 3 hostssl")]);
-  expect(advice({ ...state, requiresTls: true })).toEqual([]);
-  expect(advice({ ...state, spec: { ...state.spec, access: { revision: 2, hba: [] } } })).toEqual([]);
 });
 
 test("an archive that is behind is reported with its oldest file's age, unless it fails", () => {

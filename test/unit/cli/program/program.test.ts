@@ -217,7 +217,6 @@ describe("processes", () => {
 
 describe("status", () => {
   test("shows the primary, its standbys and their lag", async () => {
-    member.fake.state = stateOf({ requiresTls: true });
     const { code, out } = await member.guacamole(["status"]);
     expect(code).toBe(0);
     expect(out).toEqual(recorded("status-of-three"));

@@ -360,7 +360,17 @@ describe("guacamole's own rules", () => {
     expect(lintRules(DEFAULT_RULES, 15)).toEqual([]);
   });
 
-  test("require TLS from other hosts in a new cluster only", () => {
+  test("admit no plain text in a new cluster, not even from the server's own host", () => {
+    const { hba } = accessInForce({ ...clusterState(), requiresTls: "everywhere" });
+    expect(lintRules(hba, 15)).toEqual([]);
+    expect(hba.map(({ type, method }) => `${type} ${method}`)).toEqual([
+      "local scram-sha-256",
+      "host reject",
+      "hostssl scram-sha-256",
+    ]);
+  });
+
+  test("stay as they were in a cluster of 0.8.0, with or without required TLS", () => {
     const first = clusterState();
     expect([accessForMembers(first), accessInForce(first).hba]).toEqual([undefined, DEFAULT_RULES]);
     const { hba } = accessInForce({ ...first, requiresTls: true });

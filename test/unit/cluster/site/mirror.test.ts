@@ -66,6 +66,27 @@ test("a new site rejects all applications until the rules have arrived", () => {
     expect(accessInForce(mirrored(sites.second, writer))).toEqual(accessInForce(writer));
 });
 
+test("each site takes the other's default rules, whichever it was formed with", () => {
+  const defaults = [{}, { requiresTls: true }, { requiresTls: "everywhere" }] as const;
+  for (const follower of [newlyLinkedStates().second, second])
+    for (const own of defaults)
+      for (const theirs of defaults) {
+        const writer = { ...first, ...theirs };
+        const copy = mirrored({ ...follower, ...own }, writer);
+        expect(accessInForce(copy).hba).toEqual(accessInForce(writer).hba);
+        expect(mirrorHashOf(copy)).toBe(mirrorHashOf(writer));
+        expect(nextMirrorStep(writer, mirrorOf(copy))).toBeNull();
+      }
+});
+
+test("a new site of a new cluster still requires TLS when its rules are reset", () => {
+  const requiresTls = "everywhere" as const;
+  const writer = { ...first, requiresTls };
+  const copy = mirrored({ ...newlyLinkedStates().second, requiresTls }, writer);
+  const { access: _, ...spec } = copy.spec;
+  expect(accessInForce({ ...copy, spec })).toEqual(accessInForce(writer));
+});
+
 test("default rules with TLS, powerful roles and reported drift are the same, and their removal too", () => {
   const writer = {
     ...declared(first, { drift: "report", roles: { app: {} } }),
