@@ -64,7 +64,7 @@ export function tokenRoutes(tokenUse: TokenUseTracker) {
       group: "api-access",
       summary: "Revoke an API token, and list the others",
       description:
-        "Even the last token can be revoked, because a member's Unix socket needs none. The header `X-Notice` names the tokens and break-glass access that stem from it, which stay valid.",
+        "Even the last token can be revoked, because a member's Unix socket needs none. Revoking an admin token ends all unused join and link tokens. The header `X-Notice` says so, and names the API tokens and break-glass access that stem from the token, which stay valid.",
       params: { id: t.String({ maxLength: 64, description: "The token's id" }) },
       answers: { 200: t.Array(TokenSchema) },
       repeatAs: ({ params }) => `revoke ${params.id}`,

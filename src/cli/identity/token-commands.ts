@@ -78,7 +78,7 @@ function revokeCommand(ports: CliPorts) {
   return clientCommand("revoke")
     .summary("revoke a token")
     .description(
-      "Revokes a token. Even the last one can be revoked: on a member's own host no token is needed. Tokens and break-glass access that were created with it stay valid, and the command names them. Join tokens stay valid until they are used or expire, after an hour by default and a week at most.",
+      "Revokes a token. Even the last one can be revoked: on a member's own host no token is needed. Revoking an admin token also ends all unused join and link tokens. API tokens and break-glass access that were created with it stay valid, and the command names them.",
     )
     .argument("<name>", "its name or id")
     .addHelpText("after", "\nExample:\n  guacamole token revoke grafana")

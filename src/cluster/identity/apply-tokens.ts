@@ -37,7 +37,8 @@ export function createToken(
 
 /**
  * Revokes a token. Even the last token may be revoked, because the Unix socket on each member's host always
- * works.
+ * works. An admin token takes all unused join and link tokens with it: they give all data, and its holder may
+ * have created or seen any of them.
  */
 export function revokeToken(
   state: ClusterState,
@@ -46,14 +47,21 @@ export function revokeToken(
 ): ApplyResult {
   const token = state.tokens.find(({ id }) => id === change.tokenId);
   if (token === undefined) return refuse(state, "token-unknown");
+  const revoked = { ...state, tokens: state.tokens.filter(({ id }) => id !== token.id) };
   return accept(
-    { ...state, tokens: state.tokens.filter(({ id }) => id !== token.id) },
+    token.scope === "admin" && state.featureLevel >= 11 ? withoutUnusedTokens(revoked) : revoked,
     event(command, "token.revoked", {
       token: token.id,
       scope: token.scope,
       ...(token.name === undefined ? {} : { name: token.name }),
     }),
   );
+}
+
+/** Returns the state without its unused join tokens, and without a link whose token no site has used. */
+function withoutUnusedTokens(state: ClusterState): ClusterState {
+  const joinTokens = state.joinTokens.filter(({ usedBy }) => usedBy !== null);
+  return { ...state, joinTokens, ...(state.link?.other === null ? { link: null } : {}) };
 }
 
 /** Records the last use of a token, without an event. Members report a token's use at most once an hour. */

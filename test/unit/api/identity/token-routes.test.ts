@@ -2,6 +2,9 @@ import { describe, expect, test } from "bun:test";
 import { hashSecret } from "../../../../src/api/http/credential.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { NewTokenDocument, TokenDocument } from "../../../../src/api/identity/token-documents.ts";
+import { defined } from "../../../../src/base/assert.ts";
+import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { linkedStates } from "../../../support/site/linked-states.ts";
 import {
   ADMIN,
   applyCommands,
@@ -141,5 +144,47 @@ describe("tokens", () => {
     nowMs += 1;
     await ask("GET", "/v1/cluster", undefined, viewer);
     expect(fake.state?.tokens.find(({ id }) => id === "viewer-1")?.lastUsedAtMs).toBe(7_200_000);
+  });
+});
+
+describe("unused join and link tokens", () => {
+  /** Creates both, and then revokes a token of this scope. Returns the notice, and what is left. */
+  async function afterRevoking(scope: string, over: Partial<ClusterState> = {}) {
+    const fake = living();
+    const used = { id: "used", secretHash: "ab", expiresAtMs: 9_000_000, usedBy: "m3" };
+    fake.state = stateOf({ joinTokens: [used], ...over });
+    const ask = asker(fake);
+    const { id } = (await (await ask("POST", "/v1/tokens", { scope })).json()) as NewTokenDocument;
+    await ask("POST", "/v1/members", {});
+    await ask("POST", "/v1/site/link", {});
+    const notice = (await ask("DELETE", `/v1/tokens/${id}`)).headers.get("x-notice") ?? "";
+    return { notice, joinTokens: fake.state?.joinTokens.map(({ usedBy }) => usedBy), link: fake.state?.link };
+  }
+
+  test("end with any admin token, and the answer says so", async () => {
+    const { notice, ...left } = await afterRevoking("admin");
+    expect(left).toEqual({ joinTokens: ["m3"], link: null });
+    expect(notice).toMatch(/join token has ended.*link token has ended/);
+  });
+
+  test("outlive a token that cannot create them", async () => {
+    expect(await afterRevoking("dba")).toMatchObject({
+      notice: "",
+      joinTokens: ["m3", null],
+      link: { other: null },
+    });
+  });
+
+  test("stay until the upgrade from 0.8.0 is finished, and the answer says so", async () => {
+    const { notice, ...left } = await afterRevoking("admin", { featureLevel: 10 });
+    expect(left).toMatchObject({ joinTokens: ["m3", null], link: { other: null } });
+    expect(notice).toMatch(/join tokens stay valid until 1970-01-01T01:00:05.*link token stays valid/);
+  });
+
+  test("do not include a link that a site uses", async () => {
+    const link = defined(linkedStates().first.link, "it is linked");
+    const after = await afterRevoking("admin", { link });
+    expect(after.link).toEqual(link);
+    expect(after.notice).not.toContain("link token");
   });
 });
