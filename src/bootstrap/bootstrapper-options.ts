@@ -26,6 +26,11 @@ export interface BootstrapConfig {
 /** The dependencies of a `Bootstrapper`. */
 export interface BootstrapperOptions {
   readonly config: BootstrapConfig;
+  /**
+   * Reads `[cluster] members` as it is now, so that listing or unlisting a host needs no restart. Returns null if
+   * the configuration is no longer valid.
+   */
+  readonly readListedHosts: () => BootstrapConfig["members"] | null;
   readonly name: string;
   /** The host:port at which other hosts reach this member's API. */
   readonly address: string;

@@ -6,8 +6,8 @@
  * The decisions are pure functions in the `decide-*` files of this folder. This class queries the other
  * hosts, answers their bootstrap requests, and carries out the decisions.
  */
-import { ok, type Result } from "../base/result.ts";
 import { memberById } from "../cluster/state.ts";
+import { askListedHosts, fetchSelfReport, gatherAdmissionEvidence } from "./ask-hosts.ts";
 import type {
   BootstrapHold,
   BootstrapperOptions,
@@ -15,7 +15,7 @@ import type {
   SpecReadScope,
 } from "./bootstrapper-options.ts";
 import { decideAdmission, type Newcomer } from "./decide-admission.ts";
-import { decideBootstrap, type HostAnswer } from "./decide-bootstrap.ts";
+import { decideBootstrap } from "./decide-bootstrap.ts";
 import { describeMissingSpecFile } from "./decide-first-start.ts";
 import { decideInitialization } from "./decide-initialization.ts";
 import { ClusterInitializer } from "./first-start.ts";
@@ -23,7 +23,8 @@ import { LinkResponder } from "./link-responder.ts";
 import { linkSecretHashOf } from "./link-secret-hash.ts";
 import type { Answer, BootstrapRequest, HostSelfReport, HostState } from "./presence.ts";
 import { SharedSecretCipher } from "./sealed.ts";
-import { answerBootstrapRequest, resolveAddresses, sendBootstrapRequest } from "./sealed-questions.ts";
+import { answerBootstrapRequest, sendBootstrapRequest } from "./sealed-questions.ts";
+import { TokenKey } from "./token-key.ts";
 
 const ITERATION_INTERVAL_MS = 500;
 /**
@@ -43,6 +44,7 @@ type PlanPromise = ReturnType<BootstrapperOptions["readPlan"]>;
 export class Bootstrapper {
   readonly #options: BootstrapperOptions;
   readonly #cipher: SharedSecretCipher;
+  readonly #tokenKey = new TokenKey();
   readonly #initializer: ClusterInitializer;
   readonly #linkResponder: LinkResponder;
   readonly #cachedPlans = new Map<SpecReadScope, { readonly read: PlanPromise; untilMs: number }>();
@@ -135,7 +137,7 @@ export class Bootstrapper {
   async #formOrJoin(): Promise<void> {
     const { config, instance } = this.#options;
     const { clusterName, size } = config;
-    const hostAnswers = await this.#askAllHosts();
+    const hostAnswers = await askListedHosts(this.#cipher, config.members);
     const areAllEmpty = hostAnswers.every(({ presence }) => presence?.standing.kind === "empty");
     const formerCluster = areAllEmpty ? await this.#checkForFormerCluster() : null;
     this.#formerClusterEvidence = formerCluster?.kind === "ask" ? formerCluster.why : null;
@@ -196,13 +198,14 @@ export class Bootstrapper {
         name,
         address,
       });
-      if (!result.ok || result.value.kind !== "join-token") {
+      const token = result.ok ? this.#joinTokenIn(result.value) : null;
+      if (token === null) {
         const why =
           result.ok && result.value.kind === "refused" ? result.value.why : !result.ok && result.error;
         problems.push(`${memberAddress}: ${why || "there was no join token in the answer"}`);
         continue;
       }
-      const body = { address: memberAddress, token: result.value.token, expectedName: config.clusterName };
+      const body = { address: memberAddress, token, expectedName: config.clusterName };
       const join = () => this.#options.asOwner("POST", "/v1/join", body);
       this.#lastFormOrJoinRequest = join;
       const joined = await join();
@@ -211,6 +214,11 @@ export class Bootstrapper {
       if (this.#options.member() !== null) break;
     }
     this.#reportWaitReason("founding.not-let-in", problems.join("; "));
+  }
+
+  #joinTokenIn(answer: Answer): string | null {
+    if (answer.kind === "encrypted-join-token") return this.#tokenKey.decrypt(answer.token);
+    return answer.kind === "join-token" ? answer.token : null;
   }
 
   /**
@@ -227,10 +235,14 @@ export class Bootstrapper {
       await this.#copyLeaderWaitReason(member);
       return false;
     }
-    const [hostAnswers, plan] = await Promise.all([this.#askAllHosts(), this.#readPlan()]);
+    const { config } = this.#options;
+    const [hostAnswers, plan] = await Promise.all([
+      askListedHosts(this.#cipher, config.members),
+      this.#readPlan(),
+    ]);
     const readiness = decideInitialization({
       state: consensus.state,
-      size: this.#options.config.size,
+      size: config.size,
       postgresOf: (id) => (id === selfId ? status : (observations.get(id)?.status ?? null))?.postgres ?? null,
       heard: hostAnswers,
     });
@@ -253,41 +265,15 @@ export class Bootstrapper {
     if (!plan.ok) return this.#reportWaitReason("founding.needs-a-person", plan.error);
     const leader = raft.leaderId === null ? undefined : memberById(state, raft.leaderId);
     const presenceResult =
-      plan.value === null || leader === undefined ? null : await this.#fetchSelfReportAt(leader.apiAddress);
+      plan.value === null || leader === undefined
+        ? null
+        : await fetchSelfReport(this.#cipher, leader.apiAddress);
     if (presenceResult?.ok !== true) this.#waitReason = null;
     else
       this.#reportWaitReason(
         "founding.waits",
         presenceResult.value.file?.says ?? describeMissingSpecFile(presenceResult.value.name),
       );
-  }
-
-  async #askAllHosts(): Promise<readonly HostAnswer[]> {
-    const hostAnswers = await Promise.all(
-      this.#options.config.members.map(async ({ host, port }): Promise<readonly HostAnswer[]> => {
-        const addresses = await resolveAddresses(host, port);
-        if (!addresses.ok) return [{ address: `${host}:${port}`, presence: null, problem: addresses.error }];
-        return Promise.all(addresses.value.map((address) => this.#askHost(address)));
-      }),
-    );
-    return hostAnswers.flat();
-  }
-
-  async #askHost(address: string): Promise<HostAnswer> {
-    const presenceResult = await this.#fetchSelfReportAt(address);
-    return presenceResult.ok
-      ? { address, presence: presenceResult.value, problem: null }
-      : { address, presence: null, problem: presenceResult.error };
-  }
-
-  async #fetchSelfReportAt(address: string): Promise<Result<HostSelfReport, string>> {
-    const answer = await sendBootstrapRequest(this.#cipher, address, { kind: "presence" });
-    if (!answer.ok) return answer;
-    if (answer.value.kind === "presence") return ok(answer.value.presence);
-    return {
-      ok: false,
-      error: answer.value.kind === "refused" ? answer.value.why : "something else answered",
-    };
   }
 
   async #answerDecrypted(question: BootstrapRequest): Promise<Answer> {
@@ -307,6 +293,7 @@ export class Bootstrapper {
       name,
       clusterName,
       standing: hostStateOf(member, this.#nominee, this.#formerClusterEvidence),
+      tokenKey: this.#tokenKey.publicKey,
     };
     if (!isMember || member.consensus.state.initialization !== null) return presence;
     const plan = await this.#readPlan();
@@ -319,7 +306,8 @@ export class Bootstrapper {
   }
 
   async #issueJoinToken(newcomer: Newcomer): Promise<Answer> {
-    const presenceResult = await this.#fetchSelfReportAt(newcomer.address);
+    const { clock, readListedHosts } = this.#options;
+    const evidence = await gatherAdmissionEvidence(this.#cipher, clock, newcomer, readListedHosts());
     const member = this.#options.member();
     if (member === null || member === "entering")
       return { kind: "refused", why: `${this.#options.name} belongs to no cluster yet` };
@@ -328,15 +316,20 @@ export class Bootstrapper {
         kind: "refused",
         why: `${this.#options.name} has no Raft leader: see 'guacamole status' there`,
       };
-    const replaces = decideAdmission(member.consensus.state, newcomer, presenceResult);
-    if (!replaces.ok) return { kind: "refused", why: replaces.error };
+    const admission = decideAdmission(member.consensus.state, newcomer, evidence);
+    if (!admission.ok) return { kind: "refused", why: admission.error };
+    const { replaces, tokenKey } = admission.value;
     const response = await this.#options.asOwner("POST", "/v1/members", {
       ttlSeconds: TOKEN_TTL_SECONDS,
-      ...(replaces.value === null ? {} : { replaces: replaces.value }),
+      ...(replaces === null ? {} : { replaces }),
     });
-    return response.ok
-      ? { kind: "join-token", token: String(response.value["token"]) }
-      : { kind: "refused", why: response.error.why };
+    if (!response.ok) return { kind: "refused", why: response.error.why };
+    const token = String(response.value["token"]);
+    if (tokenKey === null) return { kind: "join-token", token };
+    const encrypted = TokenKey.encryptFor(tokenKey, token);
+    return encrypted === null
+      ? { kind: "refused", why: `the release on ${newcomer.name} is incompatible` }
+      : { kind: "encrypted-join-token", token: encrypted };
   }
 
   /** Logs the reason for waiting, unless it is the same as the last one, and remembers it for `waitsFor`. */

@@ -15,6 +15,8 @@ export interface HostSelfReport {
   readonly clusterName: string;
   /** Whether the host is empty, is entering a cluster, or is a member of one. */
   readonly standing: HostState;
+  /** The public key of the host's `TokenKey`. Absent if the host runs 0.8.0. */
+  readonly tokenKey?: string;
   /** Absent if the host has no spec file, or is not a member of a cluster that has yet to be initialized. */
   readonly file?: SpecFileStatus;
 }
@@ -76,6 +78,9 @@ export type BootstrapRequest =
 
 export type Answer =
   | { readonly kind: "presence"; readonly presence: HostSelfReport }
+  /** The token is encrypted with the `tokenKey` of the host that is admitted. */
+  | { readonly kind: "encrypted-join-token"; readonly token: string }
+  /** The token is not encrypted for one host, because the member or the newcomer runs 0.8.0. */
   | { readonly kind: "join-token"; readonly token: string }
   | { readonly kind: "link-token"; readonly token: string }
   /**
@@ -104,7 +109,8 @@ export function parseBootstrapRequest(text: string): Result<BootstrapRequest, st
 export function parseAnswer(text: string): Result<Answer, string> {
   const message = parseJsonObject<JsonObject>(text);
   const { kind, token, why, clusterId } = message ?? {};
-  if ((kind === "join-token" || kind === "link-token") && isText(token)) return ok({ kind, token });
+  const hasToken = kind === "encrypted-join-token" || kind === "join-token" || kind === "link-token";
+  if (hasToken && isText(token)) return ok({ kind, token });
   if (kind === "link-later" && isText(why) && (clusterId === null || isText(clusterId)))
     return ok({ kind, why, clusterId });
   if (kind === "refused" && isText(why)) return ok({ kind, why });
@@ -114,12 +120,13 @@ export function parseAnswer(text: string): Result<Answer, string> {
 
 function parseSelfReport(value: unknown): HostSelfReport | null {
   if (!isRecord(value)) return null;
-  const { instance, name, clusterName } = value;
+  const { instance, name, clusterName, tokenKey } = value;
   const standing = parseHostState(value["standing"]);
   if (!isText(instance) || !isText(name) || !isText(clusterName) || standing === null) return null;
-  if (value["file"] === undefined) return { instance, name, clusterName, standing };
+  const report = { instance, name, clusterName, standing, ...(isText(tokenKey) ? { tokenKey } : {}) };
+  if (value["file"] === undefined) return report;
   const file = parseSpecFileStatus(value["file"]);
-  return file === null ? null : { instance, name, clusterName, standing, file };
+  return file === null ? null : { ...report, file };
 }
 
 function parseSpecFileStatus(value: unknown): SpecFileStatus | null {

@@ -15,6 +15,7 @@ import {
   type StorageLocations,
   storageLocationsOf,
 } from "../bootstrap/former-cluster.ts";
+import { loadMemberConfig } from "../config/config-file.ts";
 import {
   fileWithPlaceholderPassphrase,
   PLACEHOLDER,
@@ -49,6 +50,10 @@ export function bootstrapperOf(
   };
   return new Bootstrapper({
     config: bootstrapConfig,
+    readListedHosts() {
+      const current = loadMemberConfig(options.configPath ?? null, options.environment);
+      return current.ok ? (current.value.founding?.members ?? []) : null;
+    },
     name: config.name,
     address: config.api.advertise,
     instance: newId(),

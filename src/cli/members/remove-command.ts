@@ -27,7 +27,7 @@ export function removeCommand(ports: CliPorts) {
     .option(...YES_OPTION)
     .addHelpText(
       "after",
-      "\nExample:\n  guacamole switchover --to m2 && guacamole member remove m1\n\nTo come back, the member needs an empty data-dir and a new join token.",
+      "\nExample:\n  guacamole switchover --to m2 && guacamole member remove m1\n\nTo come back, the member needs an empty data-dir, and a new join token or its place in [cluster] members.",
     )
     .action(async (name, options) => {
       const client = await openClient(ports, options);
@@ -43,7 +43,7 @@ export function removeCommand(ports: CliPorts) {
         ports.terminal.err(`${OUTDATED_HAPROXY_NOTICE}\n`);
       if (!options.wait) {
         await followAndPrintOperation(ports, client, operation, options);
-        if (options.output === "table") ports.terminal.out(`\n${describeSecretErasure(operation)}`);
+        if (options.output === "table") ports.terminal.out(`\n${describeNextSteps(operation)}`);
         return;
       }
       const removal = await followOperation(ports, client, operation).catch((error: unknown) => {
@@ -67,20 +67,24 @@ export function removeCommand(ports: CliPorts) {
         ports,
         options.output,
         { ...finalOperation, price: operation.price },
-        () => `${resultOfOperation(finalOperation)}\n\n${describeSecretErasure(finalOperation)}`,
+        () => `${resultOfOperation(finalOperation)}\n\n${describeNextSteps(finalOperation)}`,
       );
     });
 }
 
+function describeNextSteps(removal: OperationDocument): string {
+  return `${describeSecretErasure(removal)}
+With init = "auto", take ${removal.member}'s host out of [cluster] members in guacamole.toml on every other host, which needs no restart. While a member lists it, it joins again if it starts with empty disks.
+`;
+}
+
 function describeSecretErasure({ member, isErased }: OperationDocument): string {
   if (isErased === true)
-    return `${member} has erased the cluster's secrets from guacamole's own files. Its disk still has:
-  PostgreSQL's data, and its log, which may quote commands with their keys
-  guacamole.toml: a [cluster] secret in it lets a host join, so change that on the other hosts
+    return `${member} has erased the cluster's secrets from guacamole's own files. Its disk still has PostgreSQL's data, and its log, which may quote commands with their keys.
 `;
   return `${member} has not reported that it has erased the cluster's secrets, so its disk may still have them. Wipe the disk. If somebody else may have read it:
   guacamole certificates rotate-authority --hold, and the further steps in its --help
   guacamole site unlink, and link again, if there is a second site
-  change the passwords and keys in rules and parameters, and a [cluster] secret in guacamole.toml
+  change the passwords and keys in rules and parameters
 `;
 }

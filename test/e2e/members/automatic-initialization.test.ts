@@ -6,10 +6,17 @@ import { expect } from "bun:test";
 import { existsSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { parseJoinToken } from "../../../src/api/http/credential.ts";
+import { fetchSelfReport } from "../../../src/bootstrap/ask-hosts.ts";
+import type { Answer } from "../../../src/bootstrap/presence.ts";
+import { SharedSecretCipher } from "../../../src/bootstrap/sealed.ts";
+import { sendBootstrapRequest } from "../../../src/bootstrap/sealed-questions.ts";
 import type { LocalCluster, LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster, stateDirectoryOf } from "../../support/cluster-life.ts";
 import { MountNamespace } from "../../support/hosts/mount-namespace.ts";
 import { wording } from "../../support/wording/wording.ts";
+
+const SECRET = "only-for-these-members";
 
 /** The first `listed` members stand in the file of each. */
 function automatic(cluster: LocalCluster, listed: number): LocalCluster {
@@ -22,11 +29,28 @@ ${readFileSync(configPath, "utf8")}
 [cluster]
 name = "orders"
 members = [${members.join(", ")}]
-secret = "only-for-these-members"
+secret = "${SECRET}"
 `,
       { mode: 0o600 },
     );
   return cluster;
+}
+
+function editFile({ configPath }: LocalMember, edit: (text: string) => string): void {
+  writeFileSync(configPath, edit(readFileSync(configPath, "utf8")));
+}
+
+/** Asks a member for a join token with all that the secret reveals about another host. */
+async function askAs(claimed: LocalMember, asked: LocalMember): Promise<Answer> {
+  const cipher = new SharedSecretCipher(SECRET);
+  const address = `127.0.0.1:${claimed.apiPort}`;
+  const report = await fetchSelfReport(cipher, address);
+  if (!report.ok) throw new Error(report.error);
+  const { instance, name } = report.value;
+  const request = { kind: "join-token", instance, name, address } as const;
+  const answer = await sendBootstrapRequest(cipher, `127.0.0.1:${asked.apiPort}`, request);
+  if (!answer.ok) throw new Error(answer.error);
+  return answer.value;
 }
 
 /** As a host that comes back with new disks. */
@@ -71,30 +95,76 @@ describeLife(
       await life.startWriting();
     });
 
-    part("let in a member that is not listed", async (life) => {
-      const [, , , fourth] = life.cluster.members as [LocalMember, LocalMember, LocalMember, LocalMember];
+    part("refuse a host that is not listed, which says why", async (life) => {
+      const fourth = life.cluster.member("m4");
       await life.cluster.start(fourth);
-      await life.seen("four members", ({ members }) => members.length === 4);
-      await life.untilWhole();
+      const reason = `add 127.0.0.1:${fourth.apiPort} to that list`;
+      await untilLogged(life, fourth, reason);
+      expect((await life.ask(fourth, "status")).stderr).toContain(reason);
+      expect((await life.now()).members).toHaveLength(3);
     });
 
-    part("let in a host that lost its disks, in place of the member that it was", async (life) => {
-      for (const lost of [(await life.standbys())[0], await life.primary()] as const) {
-        if (lost === undefined) throw new Error("there is no standby");
-        const before = (await life.now()).members.find(({ name }) => name === lost.name);
-        await life.cluster.killEverything(lost);
-        loseDisks(lost);
-        await life.cluster.start(lost);
-        await life.seen(`${lost.name} is a new member, and the old one is gone`, ({ members }) => {
-          const present = members.find(({ name }) => name === lost.name);
-          return members.length === 4 && present !== undefined && present.id !== before?.id;
-        });
-        await life.untilWhole();
-        await life.untilWritesGoOn();
-      }
-      expect(countLogged(life, "member.formed")).toBe(1);
-      await life.expectNothingLost();
+    part("give no token to a caller that claims a running member's name and address", async (life) => {
+      const [first, second] = life.cluster.members as [LocalMember, LocalMember];
+      const answer = await askAs(second, first);
+      expect(answer).toMatchObject({ kind: "refused", why: expect.stringContaining("no empty host") });
     });
+
+    part("give no readable token to a caller that claims to be a listed host", async (life) => {
+      const [first, , , fourth] = life.cluster.members as [
+        LocalMember,
+        LocalMember,
+        LocalMember,
+        LocalMember,
+      ];
+      // With another name for the cluster in its file, the host stays empty although it is listed.
+      await life.cluster.killEverything(fourth);
+      editFile(fourth, (text) => text.replace('"orders"', '"other"'));
+      await life.cluster.start(fourth);
+      editFile(first, (text) => text.replace("members = [", `$&"localhost:${fourth.apiPort}", `));
+      const answer = await askAs(fourth, first);
+      expect(answer.kind).toBe("encrypted-join-token");
+      expect("token" in answer && parseJoinToken(answer.token).ok).toBe(false);
+    });
+
+    part("let in a host that one member lists, under any name and without a restart", async (life) => {
+      const [first, , , fourth] = life.cluster.members as [
+        LocalMember,
+        LocalMember,
+        LocalMember,
+        LocalMember,
+      ];
+      editFile(first, (text) => `unknown-key = 1\n${text}`);
+      await life.cluster.killEverything(fourth);
+      editFile(fourth, (text) => text.replace('"other"', '"orders"'));
+      await life.cluster.start(fourth);
+      await untilLogged(life, fourth, "cannot read [cluster] members");
+
+      editFile(first, (text) => text.replace("unknown-key = 1\n", ""));
+      await life.seen("four members", ({ members }) => members.length === 4);
+      await life.untilWhole();
+      editFile(first, (text) => text.replace(`"localhost:${fourth.apiPort}", `, ""));
+    });
+
+    part(
+      "let in a host that lost its disks, in place of the member that it was, listed or not",
+      async (life) => {
+        for (const lost of [life.cluster.member("m4"), await life.primary()]) {
+          const before = (await life.now()).members.find(({ name }) => name === lost.name);
+          await life.cluster.killEverything(lost);
+          loseDisks(lost);
+          await life.cluster.start(lost);
+          await life.seen(`${lost.name} is a new member, and the old one is gone`, ({ members }) => {
+            const present = members.find(({ name }) => name === lost.name);
+            return members.length === 4 && present !== undefined && present.id !== before?.id;
+          });
+          await life.untilWhole();
+          await life.untilWritesGoOn();
+        }
+        expect(countLogged(life, "member.formed")).toBe(1);
+        await life.expectNothingLost();
+      },
+    );
   },
 );
 

@@ -195,12 +195,13 @@ export class FoundingWorld {
     const group = through.disk.identity?.group;
     if (group?.state == null || !this.#reaches(host, through) || !this.#hasMajority(group, through)) return;
     const newcomer = { name: host.name, address: host.name, instance: host.instance ?? "" };
-    const there = this.#reaches(through, host) ? ok(this.#presenceOf(host)) : err("nothing answers");
-    const replaced = decideAdmission(group.state, newcomer, there);
-    if (!replaced.ok) return;
+    const hostAtAddress = this.#reaches(through, host) ? ok(this.#presenceOf(host)) : err("nothing answers");
+    const listedHosts = through.listed.map((name) => this.#heardFrom(through, name));
+    const admission = decideAdmission(group.state, newcomer, { hostAtAddress, listedHosts });
+    if (!admission.ok) return;
     const member = this.#memberOf(host);
     const tokenId = `t${++this.#ids}`;
-    const replaces = group.state.members.find(({ name }) => name === replaced.value)?.id;
+    const replaces = group.state.members.find(({ name }) => name === admission.value.replaces)?.id;
     const token = { tokenId, secretHash: "", expiresAtMs: 1 };
     this.#agree(group, {
       kind: "create-join-token",
@@ -260,7 +261,7 @@ export class FoundingWorld {
   }
 
   #presenceOf({ instance, name, appoints, doing, disk }: Host): HostSelfReport {
-    const said = { instance: instance ?? "", name, clusterName: "orders" };
+    const said = { instance: instance ?? "", name, clusterName: "orders", tokenKey: name };
     if (disk.identity !== null) {
       const { clusterId, state } = disk.identity.group;
       const isInitialized = state?.initialization != null;

@@ -1,7 +1,5 @@
 /** What an empty member does, with what it says about it. Histories are in test/simulation/bootstrap. */
 import { describe, expect, test } from "bun:test";
-import { err, ok } from "../../../src/base/result.ts";
-import { decideAdmission } from "../../../src/bootstrap/decide-admission.ts";
 import {
   type BootstrapView,
   decideBootstrap,
@@ -96,25 +94,6 @@ describe("an empty member", () => {
 });
 
 describe("a member of a cluster", () => {
-  const newcomer = { instance: "i4", name: "m4", address: "m4.test:8008" };
-
-  test("lets in who answers at the address that it names", () => {
-    expect(decideAdmission(stateOf(), newcomer, ok(presence("m4")))).toEqual(ok(null));
-    expect(decideAdmission(stateOf(), newcomer, err("nothing answers"))).toMatchObject({ ok: false });
-    expect(decideAdmission(stateOf(), newcomer, ok(presence("m5")))).toMatchObject({ ok: false });
-  });
-
-  test("has a newcomer replace the member of its name only at that member's address", () => {
-    const [former] = stateOf().members;
-    const back = { instance: "i1", name: "m1", address: former?.apiAddress ?? "" };
-    expect(decideAdmission(stateOf(), back, ok(presence("m1")))).toEqual(ok("m1"));
-    const elsewhere = decideAdmission(stateOf(), { ...back, address: "m9.test:8008" }, ok(presence("m1")));
-    expect(elsewhere).toMatchObject({
-      ok: false,
-      error: expect.stringContaining(wording("member-remove", "m1")),
-    });
-  });
-
   test("has data made once all have joined, and none has data", () => {
     const state = stateOf({ initialization: null, reign: null });
     const view = { state, size: 3, postgresOf: () => ({ kind: "absent" }) as const, heard: [] };

@@ -3,6 +3,8 @@ import { chmodSync } from "node:fs";
 import type { Route } from "../deployment.ts";
 import { LocalHosts } from "./local-hosts.ts";
 
+export const CLUSTER_SECRET = "only-for-these-members";
+
 export const BY_BOOTSTRAP: Route<LocalHosts> = {
   title: 'from init = "auto"',
   refusal: LocalHosts.refusal(),
@@ -10,7 +12,7 @@ export const BY_BOOTSTRAP: Route<LocalHosts> = {
   async setUp(hosts) {
     const { members } = hosts.cluster;
     const addresses = JSON.stringify(members.map(({ host, apiPort }) => `${host.address}:${apiPort}`));
-    const section = `[cluster]\nmembers = ${addresses}\nsecret = "only-for-these-members"\n`;
+    const section = `[cluster]\nmembers = ${addresses}\nsecret = "${CLUSTER_SECRET}"\n`;
     hosts.editFiles((text) => `init = "auto"\n${text}${section}`);
     for (const { configPath } of members) chmodSync(configPath, 0o600);
     await hosts.startMembers();

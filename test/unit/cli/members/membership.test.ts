@@ -61,7 +61,8 @@ describe("member remove", () => {
   test.each([
     [false, "guacamole certificates rotate-authority"],
     [true, wording("has-erased-cluster-secrets", "m3")],
-    [true, wording("cluster-secret-in-it-lets")],
+    [true, "take m3's host out of [cluster] members"],
+    [false, "take m3's host out of [cluster] members"],
   ])("follows the removal to its end, and says whether the secrets are erased: %p", async (erases, said) => {
     member.onSleep = () => {
       const { state } = member.fake;
