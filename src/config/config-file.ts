@@ -56,7 +56,7 @@ const READABLE_BY_ALL = 0o004;
 
 /**
  * Adds a warning if the cluster's secret is public, or every user of this host can read it in the file. Anyone
- * who knows the secret can become a member, and then has all data.
+ * who knows the secret and answers at a listed address can become a member, and then has all data.
  */
 function withWarnings(config: MemberConfig, path: string, text: string): MemberConfig {
   const { founding } = config;

@@ -5,7 +5,7 @@ import { pathsIn, readTextIfAccessible } from "../supervisor/former-service/fore
 export const PLACEHOLDER = "the output of: openssl rand -hex 32";
 
 export const PLACEHOLDER_SECRET_PROBLEM =
-  "[cluster] secret is the manual's placeholder, with which anybody can add a member: run 'openssl rand -hex 32' once, put its output there on every host, and restart guacamole on one host at a time";
+  "[cluster] secret is the manual's placeholder, which everybody knows: run 'openssl rand -hex 32' once, put its output there on every host, and restart guacamole on one host at a time";
 
 /**
  * Returns the file of pgBackRest in which the placeholder is a passphrase, or null. The files are read here,
