@@ -114,6 +114,8 @@ export interface Endpoint {
 }
 
 export interface PostgresConfig extends Endpoint {
+  /** Set if the file says where PostgreSQL listens. Only then may an adoption open more addresses. */
+  readonly isListenChosen?: true;
   /** The directory of PostgreSQL's programs. If null, the directory is detected automatically. */
   readonly binDir: string | null;
   readonly dataDir: string;
@@ -695,6 +697,7 @@ function buildPostgres(reader: ConfigReader, facts: HostFacts, memberDataDir: st
   if (user === "root") reader.fail("postgres.user", "cannot be root: PostgreSQL refuses to run as root");
   return {
     ...reader.endpoint("postgres", 5432, facts.firstAddress),
+    ...(reader.text("postgres.listen") === null ? {} : { isListenChosen: true }),
     binDir: reader.text("postgres.bin-dir") === null ? null : reader.path("postgres.bin-dir", ""),
     dataDir,
     ...(walDisk === "" ? {} : { walDisk }),

@@ -208,6 +208,7 @@ export function managedSettingsOnHost(postgres: PostgresConfig): PlannedHostSett
     ...managedSettings,
     whyNoPort: listenErrorOf(postgres.listen)?.code ?? null,
     canMakeSocket: isWritable(postgres.socketDir),
+    ...(postgres.isListenChosen && { isListenChosen: true }),
   };
 }
 

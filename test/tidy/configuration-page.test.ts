@@ -103,5 +103,5 @@ function parsed(key: string, literal: string | null): string {
 
 /** An address that is written down is the same address; that it was written is all that differs. */
 function withoutOrigin(name: string, value: unknown): unknown {
-  return name === "isAdvertiseGuessed" ? undefined : value;
+  return ["isAdvertiseGuessed", "isListenChosen"].includes(name) ? undefined : value;
 }

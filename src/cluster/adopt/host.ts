@@ -107,6 +107,8 @@ export interface PlannedHostSettings {
   readonly whyNoPort: string | null;
   /** True if files can be created in the directory for the Unix socket. */
   readonly canMakeSocket: boolean;
+  /** Set if the host's file says where PostgreSQL listens. Otherwise it listens on all addresses. */
+  readonly isListenChosen?: true;
 }
 
 export interface AdoptionHost {

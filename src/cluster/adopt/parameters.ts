@@ -85,6 +85,7 @@ export function planParameters(adoption: AdoptionInput): PlanPart {
       ),
     ],
     obstacles: [adoption.primary, ...adoption.others].flatMap((host) => [
+      ...widerListenObstacle(host, primary),
       ...portObstacle(host),
       ...socketObstacle(host),
     ]),
@@ -243,6 +244,34 @@ function warningsOf(host: HostWithServer, adoptedParameters: ParameterLayers): r
 }
 
 /**
+ * Refuses to listen by default on addresses that were closed, because `pg_hba.conf` rules often rely on
+ * `listen_addresses`. Every host gets the primary's rules, so the primary's addresses count on each of them,
+ * also on an empty one.
+ */
+function widerListenObstacle(host: AdoptionHost, primary: HostWithServer): readonly string[] {
+  const { own } = host.facts;
+  if (own === undefined || own.isListenChosen === true) return [];
+  const { port = "", listen_addresses: planned = "" } = own.primary;
+  const narrower = [{ ...host, server: serverOn(host) }, primary].find(({ server }) => {
+    const before = server === null ? ["*"] : listOn(server, "listen_addresses");
+    const needed = planned === "*" ? ["0.0.0.0", "::"] : [planned];
+    return !before.includes("*") && !needed.every((address) => before.includes(address));
+  });
+  if (narrower?.server == null) return [];
+  const before = valueOn(narrower.server, "listen_addresses") || "no address";
+  const advertised = host.member.postgresAddress.replace(/\d+$/, port);
+  const everywhere = `${planned}:${port}`;
+  return [
+    `PostgreSQL on ${host.member.name} would listen on all addresses, but the server on ${narrower.member.name} listens on ${before}, and its pg_hba.conf rules may rely on that. Write listen = "${advertised}" under [postgres] in the guacamole.toml of ${host.member.name}, and restart guacamole there. If a firewall or the rules keep strangers out, listen = "${everywhere}" opens all addresses, localhost too.`,
+  ];
+}
+
+/** Returns the entries of a parameter that is a list. */
+function listOn(server: ExistingServer, name: string): readonly string[] {
+  return (valueOn(server, name) ?? "").split(",").map((each) => each.trim());
+}
+
+/**
  * Reports a port on which guacamole's server could not listen. A port that the host's existing server uses is
  * no obstacle, because that server is stopped first.
  */
@@ -276,7 +305,6 @@ function lostEndpointWarnings({ member, server, facts }: HostWithServer): readon
     unix_socket_directories: socket = "",
   } = facts.own?.primary ?? {};
   if (facts.own === undefined) return [];
-  const listOf = (name: string) => (valueOn(server, name) ?? "").split(",").map((each) => each.trim());
   const isCovered = (address: string) =>
     listen === "*" ||
     (address === "localhost" && listen === "127.0.0.1") ||
@@ -285,10 +313,10 @@ function lostEndpointWarnings({ member, server, facts }: HostWithServer): readon
     (listen === "0.0.0.0" && !/[*:]/.test(address));
   const lostEndpoints = [
     ...(runsWith(server, "port", port) ? [] : [`port ${valueOn(server, "port")}`]),
-    ...listOf("listen_addresses")
+    ...listOn(server, "listen_addresses")
       .filter((address) => !isCovered(address))
       .map((address) => (address !== "*" ? address : listen === "0.0.0.0" ? "IPv6" : "its other addresses")),
-    ...listOf("unix_socket_directories")
+    ...listOn(server, "unix_socket_directories")
       .filter((directory) => directory !== "" && normalizeDirectory(directory) !== normalizeDirectory(socket))
       .map((directory) => `the socket in ${directory}`),
   ];

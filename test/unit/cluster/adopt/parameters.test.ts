@@ -131,6 +131,22 @@ describe("the parameters of a takeover", () => {
       expect.stringContaining(wording("could-not-make-its-socket", "m3", "/run/postgresql")),
     ]);
   });
+
+  test("open no address by default that was closed, on any host that gets the primary's rules", () => {
+    const free = { ...OWN, whyNoPort: null };
+    const refusedHosts = (primary: string, standby: string, own: PlannedHostSettings = free) => {
+      const [one, two] = [primary, standby].map((listen_addresses) => settings({ listen_addresses }));
+      const { obstacles = [] } = planParameters(takeoverOf(one, [two, null], [{ own }, { own }, { own }]));
+      return obstacles.map((text) => /listen = "(m\d)/.exec(text)?.[1]);
+    };
+    expect(refusedHosts("localhost, 10.0.0.1", "*")).toEqual(["m1", "m2", "m3"]);
+    expect(refusedHosts("", "")).toEqual(["m1", "m2", "m3"]);
+    expect(refusedHosts("*", "10.0.0.2")).toEqual(["m2"]);
+    expect(refusedHosts("0.0.0.0", "::, 0.0.0.0")).toEqual([]);
+    const withIpv6 = { ...free, primary: { ...OWN.primary, listen_addresses: "*" } };
+    expect(refusedHosts("::, 0.0.0.0", "0.0.0.0", withIpv6)).toEqual(["m2"]);
+    expect(refusedHosts("localhost", "localhost", { ...free, isListenChosen: true })).toEqual([]);
+  });
 });
 
 test("of the former server's environment only names are told, and only those that would be missed", () => {
