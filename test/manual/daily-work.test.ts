@@ -221,6 +221,10 @@ describeManual(import.meta.path, {}, (part) => {
     await onPrimary(story, "CREATE DATABASE old_orders");
     await run(story, "role drop contractor");
     await run(story, "database drop old_orders");
+    await run(story, "role forget app", { exitCode: 3 });
+    await run(story, "role set app --no-login");
+    await run(story, "role overlap app --forget");
+    await run(story, "role set app --login --valid-until forever");
     await run(story, "role forget app");
     const left = `SELECT rolname FROM pg_roles WHERE rolname IN ('app', 'contractor')
       UNION SELECT datname FROM pg_database WHERE datname = 'old_orders'`;

@@ -67,6 +67,8 @@ export const PROBLEM_MEANINGS = {
   "not-pending": "No restart is pending.",
   "not-utf8": "The body is not valid text.",
   "operation-unknown": "No operation has this id, or it is no longer stored.",
+  "logins-not-locked":
+    "The role's password is rotated, and its logins must be locked before it is forgotten.",
   "overlap-goes-on": "The role's previous password still works, so there is no login for a third one.",
   "overlap-over": "The role's previous password has expired, and cannot be extended.",
   overloaded: "Too many changes are waiting to be committed.",

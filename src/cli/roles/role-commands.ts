@@ -40,7 +40,7 @@ export function roleCommand(ports: CliPorts) {
     readAll: (client) => client.get("/v1/access/roles"),
     read: (client, name) => client.get(ROLE_PATH, { params: { name } }),
     patch: (client, name, body: RoleRequest) => client.patch(ROLE_PATH, { params: { name }, body }),
-    forget: (client, name) => forgetRole(ports, client, name),
+    forget: (client, name) => client.delete(ROLE_PATH, { params: { name } }),
     itemsOf: (document) => document.roles,
     summaryOf,
     detailsOf: (role) => (role.logins === undefined ? "" : renderLogins(role)),
@@ -124,19 +124,6 @@ function passwordCommand(ports: CliPorts, changeBy: SendCustomChange<RoleDocumen
       const doneVerb = `${password === null ? "Removed" : "Set"} the password of`;
       await changeBy([["change", "role", name]], options, send, doneVerb);
     });
-}
-
-/** Stops managing a role. That also ends its rotation, so the logins that stay on the server are named. */
-async function forgetRole(ports: CliPorts, client: Client, name: string) {
-  const { logins } = await client.get(ROLE_PATH, { params: { name } });
-  const remaining = await client.delete(ROLE_PATH, { params: { name } });
-  if (logins === undefined) return remaining;
-  const { newest, previous } = logins;
-  const names =
-    previous.state === "overlapping" ? `${newest} and, until ${previous.until}, ${previous.login}` : newest;
-  const notice = `The rotation of ${name} has ended. These logins keep their passwords: ${names}. To shut one out, run 'guacamole role drop LOGIN'.`;
-  ports.terminal.err(`${withoutControls(notice)}\n`);
-  return remaining;
 }
 
 type SetOptions = ReturnType<ReturnType<typeof setCommand>["opts"]>;

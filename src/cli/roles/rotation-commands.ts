@@ -108,7 +108,7 @@ export function overlapCommand(ports: CliPorts) {
     .argument("<role>", "name of a role whose password was rotated")
     .option("--for <duration>", "the remaining time, from now: 30m, 24h, 7d", parseSeconds)
     .option("--end", "end it now: the old login is locked")
-    .option("--forget", "stop managing the two logins as a pair; both stay as they are");
+    .option("--forget", "end the rotation of a locked role; its two logins stay locked");
   return withWaitOptions(command, "the primary has the change", CHANGE_IS_COMMITTED)
     .option(...YES_TO_POOLER_LOCKOUT)
     .addHelpText(

@@ -45,6 +45,11 @@ const RARE_SEQUENCES: Readonly<Record<string, readonly Step[]>> = {
   "a rotation after one that was forgotten": [
     ...[ROTATE, ROTATE],
     { kind: "forget-rotation", role: "ann" },
+    { kind: "forget", role: "ann" },
+    { kind: "set", role: "ann", wish: { login: false } },
+    { kind: "forget-rotation", role: "ann" },
+    { kind: "password", role: "ann", isRemoved: false },
+    { kind: "set", role: "ann", wish: { login: true } },
     ...[ROTATE, ROTATE, DROP],
   ],
 };
@@ -106,7 +111,7 @@ for (const installation of postgresMajors())
       await life.command("role", "rotate", "far", "--overlap", "1h");
       const isOpen = "select rolcanlogin and rolvaliduntil > now() from pg_authid where rolname = 'far'";
       expect(await life.sql(member, isOpen)).toBe("t");
-      await life.command("role", "forget", "far");
+      await life.command("role", "drop", "far", "--yes");
     });
 
     test.each(Object.entries(RARE_SEQUENCES))(

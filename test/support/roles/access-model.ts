@@ -88,9 +88,6 @@ export class AccessModel {
   readonly #dropped = new Set<Name>();
   /** A pending drop is cancelled only with the password that the role's declaration had before it. */
   readonly #passwordBeforeDrop = new Map<Name, Wish["password"]>();
-  /** `role forget` or `role overlap --forget` has made these logins roles of their own, which no command for their former role changes. */
-  #released: { credential: Credential; of: Role }[] = [];
-  readonly #wasReleased = new Set<Name>();
 
   constructor() {
     this.#settle();
@@ -98,14 +95,12 @@ export class AccessModel {
 
   opens(credential: Credential): readonly Access[] {
     const role = this.#server[credential.role];
-    const released = this.#released.find((each) => each.credential === credential);
-    if (released !== undefined && released.of !== role) return ["login"];
     if (role === undefined) return [];
     // If nobody has said whether a role may log in, only the logins of its rotation may.
     const mayLogIn = role.login ?? credential.login !== "";
     const isShut = !mayLogIn || role.isExpired === true || role.hasNoConnections === true;
     const isValid = role.passwords[credential.login] === credential.password;
-    if (released === undefined && (isShut || !isValid)) return [];
+    if (isShut || !isValid) return [];
     const inherited = role.isInTeam === true && role.inherits !== false ? this.#server.team : undefined;
     const tables = (["orders", "payroll"] as const).filter((table) => role[table] || inherited?.[table]);
     return ["login", ...(role.isInTeam === true ? ["team" as const] : []), ...tables];
@@ -120,14 +115,7 @@ export class AccessModel {
         if (step.role === "team") return !isManaged;
         return step.wish.isInTeam !== true || typeof this.spec.roles.team === "object";
       case "rotate":
-        if (!this.#wasReleased.has(step.role)) return isManaged && !this.#looksNew(step.role);
-        // The model follows released logins only into a rotation that ends them at once.
-        return (
-          isManaged &&
-          !step.hasOverlap &&
-          role?.isExpired !== true &&
-          this.#released.every(({ credential, of }) => credential.role !== step.role || of === role)
-        );
+        return isManaged && !this.#looksNew(step.role);
       case "rotate-again":
       case "forget-rotation":
         return isManaged && role?.rotation !== undefined;
@@ -181,6 +169,8 @@ export class AccessModel {
   #refuses(step: Step): boolean {
     if (step.kind === "rotate") return this.#server[step.role]?.rotation?.overlapping != null;
     if (step.kind === "password") return this.#isRotated(step.role);
+    if (step.kind === "forget" || step.kind === "forget-rotation")
+      return this.#isRotated(step.role) && this.#server[step.role]?.login !== false;
     if (step.kind !== "bring-back") return false;
     const { spec, rotated } = this.earlier(step.back);
     const getsNewPassword = (name: Name) => {
@@ -239,7 +229,7 @@ export class AccessModel {
         if (role !== undefined) this.#rotate(step, role, wish);
         return;
       case "forget-rotation":
-        if (role !== undefined) this.#release(step.role, role, wish);
+        if (role !== undefined) this.#release(role, wish);
         return;
       case "grant":
         // The revocation on all tables also covers the one that was granted by its name.
@@ -254,7 +244,7 @@ export class AccessModel {
         this.spec.scratch = "absent";
         return;
       case "forget":
-        if (role?.rotation !== undefined) this.#release(step.role, role, wish);
+        if (role?.rotation !== undefined) this.#release(role, wish);
         delete roles[step.role];
         return;
       case "absent-in-file":
@@ -276,8 +266,6 @@ export class AccessModel {
       if (role.login === false) wish.login = false;
       if (role.isExpired) wish.isExpired = true;
       role.passwordBefore = wish.password;
-      this.#released = this.#released.filter(({ of }) => of !== role);
-      this.#wasReleased.delete(step.role);
     }
     role.rotation =
       step.kind === "rotate"
@@ -293,12 +281,7 @@ export class AccessModel {
     rotation.overlapping = null;
   }
 
-  #release(name: Name, role: Role, wish: Wish): void {
-    for (const credential of this.issued)
-      if (credential.role === name && credential.login !== "" && this.opens(credential).length > 0)
-        this.#released.push({ credential, of: role });
-    this.#wasReleased.add(name);
-    if (role.rotation?.overlapping !== "") role.login = false;
+  #release(role: Role, wish: Wish): void {
     this.#endRotation(role);
     stripRotation(wish);
   }

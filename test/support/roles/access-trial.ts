@@ -145,6 +145,8 @@ export class AccessTrial {
     );
     if (complaint !== "") throw new Error(complaint);
     const { roles } = await this.#read(ROLES);
+    for (const { name, logins } of roles)
+      if (logins) await this.#run(`guacamole role set ${name} --no-login`);
     const forgotten = { roles: Object.fromEntries(roles.map(({ name }) => [name, null])) };
     const response = await this.#fetch(ROLES, "PATCH", forgotten);
     if (!response.ok) throw new Error(await response.text());

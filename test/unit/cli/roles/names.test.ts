@@ -182,14 +182,26 @@ test("with the policy to report, a change and its dry run name the manual change
   expect((await run("role set contractor --connection-limit 5")).err).toContain(named);
 });
 
-test("forgetting a rotated role names the login that stays", async () => {
-  await run("role set contractor --login");
-  await request(member.fake, "POST", "/v1/access/roles/contractor/rotation", { password: "x" });
-  expect(await run("role forget contractor")).toMatchObject({
-    code: 0,
-    err: expect.stringContaining("contractor_a"),
-  });
-});
+test.each(["role forget contractor", "role overlap contractor --forget"])(
+  "'%s' ends a rotation only once the primary shows its logins locked",
+  async (forget) => {
+    const loginIs = (refusal: "no-login" | null, groups = ["contractor"]) => {
+      const now = { refusal, groups, isPowerful: false, password: "x", closed: [] };
+      member.fake.hosts["judge-roles"] = () => ok([{ name: "contractor_a", now, after: now }]);
+    };
+    await run("role set contractor --login");
+    await request(member.fake, "POST", "/v1/access/roles/contractor/rotation", { password: "x" });
+    loginIs(null);
+    expect(await run(forget)).toMatchObject({ code: 3, err: expect.stringContaining("contractor_a") });
+    const whole = await request(member.fake, "PATCH", "/v1/access/roles", { roles: { contractor: null } });
+    expect(whole.status).toBe(409);
+    member.fake.hosts["judge-roles"] = () => err("it is busy");
+    expect(await run(forget)).toMatchObject({ code: 3, err: expect.stringContaining("it is busy") });
+    loginIs("no-login");
+    expect((await run(forget)).code).toBe(0);
+    expect(stateOf(member.fake).spec.declared?.roles?.["contractor"]?.logins).toBeUndefined();
+  },
+);
 
 test("with JSON as output, a name is told of after a success, and a refusal is nothing but JSON", async () => {
   const hint = expect.stringContaining(wording("did-you-mean-name", "contractor"));
