@@ -63,7 +63,7 @@ function renderNote({ member, scope }: LinkDocument): string {
   const rights = scope === "operator" ? "may read, switch over, pause, restart and back up" : "may only read";
   return [
     `The link works once, for 5 minutes, on ${member}. The session ${rights} (scope ${scope}).`,
-    "A browser warns about the certificate unless it knows the cluster's CA: 'guacamole certificates ca' prints it.",
+    "A browser warns about the certificate, unless [api] certificate-file names one of your own.",
     "",
   ].join("\n");
 }

@@ -49,7 +49,7 @@ function showCommand(ports: CliPorts) {
 
 function caCommand(ports: CliPorts) {
   return clientCommand("ca")
-    .summary("print the CA certificates (PEM), for --ca, sslrootcert and browsers")
+    .summary("print the CA certificates (PEM), for --ca and sslrootcert")
     .description(
       "Prints the CA certificates that clients should trust: --ca here, sslrootcert in PostgreSQL's clients (unless [postgres] certificate-file names a certificate of your own). While the CA is being replaced there are two; clients with both keep working.",
     )

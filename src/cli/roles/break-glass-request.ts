@@ -21,7 +21,7 @@ export function requestCommand(ports: CliPorts) {
   const command = clientCommand("request")
     .summary("request access; the password is shown once")
     .description(
-      "Requests a superuser, waits until it can log in, and prints the psql command with its password. The password is shown once and never stored. If the policy requires approvals, the login works as soon as they are given.",
+      "Requests a superuser, waits until it can log in, and prints its password and the psql command, which asks for it. The password is shown once and never stored. If the policy requires approvals, the login works as soon as they are given.",
     )
     .requiredOption("--reason <text>", "the reason, for the audit trail")
     .requiredOption("--from <address>", "the IP address of the client, as PostgreSQL sees it")
@@ -103,8 +103,11 @@ function renderNewGrant(created: NewBreakGlassDocument, { cluster, isOpen }: Log
   ].join("\n");
 }
 
-/** Returns the complete `psql` command, because in an emergency nobody should have to put it together. */
-function psqlLine({ role, password }: NewBreakGlassDocument, cluster: ClusterDocument): string {
+/**
+ * Returns the `psql` command, because in an emergency nobody should have to put it together. psql asks for the
+ * password, which so stays out of the shell's history.
+ */
+function psqlLine({ role }: NewBreakGlassDocument, cluster: ClusterDocument): string {
   const dsn = connectionString(cluster, {
     user: role,
     database: "postgres",
@@ -113,5 +116,5 @@ function psqlLine({ role, password }: NewBreakGlassDocument, cluster: ClusterDoc
     format: "libpq",
     more: { sslmode: "require" },
   });
-  return `PGPASSWORD=${quoteForShell(password)} psql ${quoteForShell(dsn)}`;
+  return `psql ${quoteForShell(dsn)}`;
 }

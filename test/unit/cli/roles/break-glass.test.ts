@@ -25,10 +25,9 @@ test("a request ends when the primary lets the role in, with the whole command",
   const { code, out } = await member.guacamole(request);
   const role = member.fake.state?.breakGlass?.[0]?.role;
   expect([code, looks]).toEqual([0, 3]);
-  expect(out).toContain(
-    `\n  PGPASSWORD='${/password +(\S+)/.exec(out)?.[1]}' psql 'postgresql://${role}@m1.test:5432,`,
-  );
+  expect(out).toContain(`\n  psql 'postgresql://${role}@m1.test:5432,`);
   expect(out).toMatch(/target_session_attrs=read-write&connect_timeout=5&.*&sslmode=require'\n/);
+  expect(out.split(/password +(\S+)/.exec(out)?.[1] ?? "")).toHaveLength(2);
   expect(out).not.toContain(wording("not-yet"));
 });
 
