@@ -365,7 +365,6 @@ export class AccessModel {
       // A spec that no longer has the refused drop forgets the role, whose logins stay locked.
       if (wish === undefined && !this.#dropped.has(name) && role.rotation !== undefined) {
         this.#endRotation(role);
-        this.#wasReleased.add(name);
       }
       // PostgreSQL drops no role that has a privilege, so such a role is only locked.
       if (!this.#isToBeDropped(name)) continue;

@@ -44,6 +44,7 @@ interface Answer {
 }
 
 interface Listed {
+  readonly logins?: object;
   readonly name: string;
   readonly state: string;
   readonly wish: object;

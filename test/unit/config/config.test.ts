@@ -131,6 +131,7 @@ describe("a valid configuration", () => {
         backupTool: null,
         restoreTestDir: null,
         socketDir: "/tmp",
+        isListenChosen: true,
         certificateNames: ["orders-db.example", "10.0.0.100"],
         user: "pg",
       },

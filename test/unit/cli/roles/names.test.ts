@@ -199,7 +199,7 @@ test.each(["role forget contractor", "role overlap contractor --forget"])(
     expect(await run(forget)).toMatchObject({ code: 3, err: expect.stringContaining("it is busy") });
     loginIs("no-login");
     expect((await run(forget)).code).toBe(0);
-    expect(stateOf(member.fake).spec.declared?.roles?.["contractor"]?.logins).toBeUndefined();
+    expect(member.fake.state?.spec.declared?.roles?.["contractor"]?.logins).toBeUndefined();
   },
 );
 

@@ -135,9 +135,9 @@ describe("the parameters of a takeover", () => {
   test("open no address by default that was closed, on any host that gets the primary's rules", () => {
     const free = { ...OWN, whyNoPort: null };
     const refusedHosts = (primary: string, standby: string, own: PlannedHostSettings = free) => {
-      const [one, two] = [primary, standby].map((listen_addresses) => settings({ listen_addresses }));
+      const [one, two] = [settings({ listen_addresses: primary }), settings({ listen_addresses: standby })];
       const { obstacles = [] } = planParameters(takeoverOf(one, [two, null], [{ own }, { own }, { own }]));
-      return obstacles.map((text) => /listen = "(m\d)/.exec(text)?.[1]);
+      return obstacles.map((text) => /listen = "10.0.0.(\d):5432".* of (m\1)/.exec(text)?.[2]);
     };
     expect(refusedHosts("localhost, 10.0.0.1", "*")).toEqual(["m1", "m2", "m3"]);
     expect(refusedHosts("", "")).toEqual(["m1", "m2", "m3"]);
