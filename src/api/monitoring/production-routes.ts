@@ -3,6 +3,7 @@ import { statusOf } from "../../decision/cluster-snapshot.ts";
 import { PRODUCTION_GAP_CODES, productionGaps } from "../../decision/monitoring/production-gaps.ts";
 import { read } from "../http/endpoint.ts";
 import { orNull } from "../http/schema.ts";
+import { readSuperuserGaps } from "./superuser-gaps.ts";
 
 const ProductionSchema = t.Object({
   lacks: t.Array(
@@ -22,9 +23,11 @@ export const productionRoutes = [
     group: "cluster",
     summary: "Show what the cluster still lacks for production, with the command for each",
     answers: { 200: ProductionSchema },
-    show: ({ snapshot }) => {
+    async show({ ports, snapshot }) {
       const statuses = snapshot.state.members.flatMap(({ id }) => statusOf(snapshot, id) ?? []);
-      return { lacks: [...productionGaps(snapshot.state, statuses)] };
+      return {
+        lacks: [...productionGaps(snapshot.state, statuses), ...(await readSuperuserGaps(ports, snapshot))],
+      };
     },
   }),
 ];

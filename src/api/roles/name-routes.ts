@@ -13,7 +13,7 @@ export const nameRoutes = [
     group: "roles",
     summary: "List the names of the primary's roles and databases, managed or not",
     description:
-      "`names` has the keys `role`, `database`, `slot` and `available extension`. If `database` names an existing database, it also has `schema`, `extension`, `publication` and `subscription`. It is null if the primary does not answer.",
+      "`names` has the keys `role`, `superuser`, `database`, `slot` and `available extension`. If `database` names an existing database, it also has `schema`, `extension`, `publication` and `subscription`. It is null if the primary does not answer.",
     query: { database: t.Optional(t.String({ maxLength: 200, description: "A database to include" })) },
     answers: { 200: t.Object({ names: orNull(t.Record(t.String(), t.Array(t.String()))) }) },
     async show({ ports, snapshot, query: { database = null } }) {

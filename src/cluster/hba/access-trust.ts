@@ -16,7 +16,7 @@ import type { AccessSpec, HbaRule, IdentMap } from "./hba-rule.ts";
 import { renderIdentLine, renderRuleLine, tokenOf } from "./hba-text.ts";
 
 /** The authentication methods that check a password which PostgreSQL stores. */
-const PASSWORD_METHODS: ReadonlySet<string> = new Set(["scram-sha-256", "md5", "password"]);
+export const PASSWORD_METHODS: ReadonlySet<string> = new Set(["scram-sha-256", "md5", "password"]);
 
 /**
  * Checks whether a rule admits users without a password that PostgreSQL stores. `cert` without a map does not
@@ -276,7 +276,7 @@ function withPasswordMethod({ options = {}, ...rule }: HbaRule): HbaRule {
   };
 }
 
-function quoteRoleName(name: string): string {
+export function quoteRoleName(name: string): string {
   return /^[a-z_][a-z0-9_]*$/.test(name) && name !== "all" ? name : `"${name.replaceAll('"', '""')}"`;
 }
 

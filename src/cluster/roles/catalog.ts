@@ -389,6 +389,7 @@ export type ObjectNames = Readonly<
   Partial<
     Record<
       | "role"
+      | "superuser"
       | "database"
       | "schema"
       | "extension"

@@ -9,7 +9,13 @@ import type { MemberStatus } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { isJobPending } from "../backup/decide-job.ts";
 
-export const PRODUCTION_GAP_CODES = ["rehearsed-backup", "somebody-told", "tls", "failure-domains"] as const;
+export const PRODUCTION_GAP_CODES = [
+  "rehearsed-backup",
+  "somebody-told",
+  "tls",
+  "failure-domains",
+  "remote-superuser",
+] as const;
 
 export interface ProductionGap {
   readonly code: (typeof PRODUCTION_GAP_CODES)[number];

@@ -60,6 +60,7 @@ export const CATALOG_QUERY = `
 /** Returns the names of the objects on the server and in this database, as one row of type `ObjectNames`. */
 export const NAMES_QUERY = `
   SELECT to_json(array(SELECT rolname FROM pg_roles)) AS role,
+    to_json(array(SELECT rolname FROM pg_roles WHERE rolsuper)) AS superuser,
     to_json(array(SELECT datname FROM pg_database)) AS database,
     to_json(array(SELECT nspname FROM pg_namespace)) AS schema,
     to_json(array(SELECT extname FROM pg_extension)) AS extension,
