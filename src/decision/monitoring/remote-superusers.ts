@@ -38,7 +38,7 @@ export function remoteSuperuserGaps(
       code: "remote-superuser",
       text: `The superuser ${user} can log in from any address, by rule ${ruleNumber}.`,
       command: `guacamole hba add host all ${quoteShellArgument(quoteRoleName(user))} all reject --at ${ruleNumber}`,
-      note: "That leaves it only the Unix socket. If it needs the network, put a rule for its own addresses before that one. 'guacamole break-glass request' gives a superuser for an emergency.",
+      note: "That leaves it only the Unix socket. If it needs the network, put a rule for its own addresses before that one. For an emergency, there is break-glass access.",
     };
   });
 }
