@@ -11,10 +11,17 @@ import { isolatedPrimaryLaws } from "./laws/isolated-primary.ts";
 import { isolatedStandbyLaws } from "./laws/isolated-standby.ts";
 import type { Laws } from "./laws/law.ts";
 import { pooledSessionLaws } from "./laws/pooled-session.ts";
+import { revokedJoinTokenLaws } from "./laws/strange-hosts.ts";
 import { undoLaws } from "./laws/undo.ts";
 
 /** The undo comes late, because it has to turn archiving on. */
-const LAWS: readonly Laws[] = [pooledSessionLaws, isolatedStandbyLaws, isolatedPrimaryLaws, undoLaws];
+const LAWS: readonly Laws[] = [
+  pooledSessionLaws,
+  isolatedStandbyLaws,
+  isolatedPrimaryLaws,
+  revokedJoinTokenLaws,
+  undoLaws,
+];
 
 function whyNoLaws(): string | null {
   if (process.getuid?.() !== 0) return "only root cuts hosts off";
