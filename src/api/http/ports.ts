@@ -153,7 +153,7 @@ export interface ApiPorts {
 export interface FormRequest {
   /** The cluster's display name. */
   readonly clusterName: string;
-  /** Whether the default `pg_hba.conf` rules require TLS from clients on other hosts. */
+  /** Whether the default `pg_hba.conf` rules require TLS. */
   readonly requiresTls: boolean;
   /** The origin of the request, for the audit trail. */
   readonly asked: RequestOrigin;

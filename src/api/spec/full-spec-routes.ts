@@ -145,7 +145,8 @@ function describeSource({ following }: ClusterState): FullSpecDocument["source"]
 function* exportNoticesOf({ members, spec, requiresTls }: ClusterState, isLocaleExportable: boolean) {
   if (!isLocaleExportable)
     yield "The data has another provider of locales than libc, or another lc_ctype, which 'initialize' cannot say. A new cluster would sort or compare text differently.";
-  if (requiresTls === true) yield "This cluster was formed with --require-tls.";
+  if (spec.access === undefined && requiresTls !== "everywhere")
+    yield "The default pg_hba.conf rules of this cluster admit clients without TLS, and those of a new cluster do not. 'guacamole hba show' lists them.";
   for (const { name, voting = "auto" } of members)
     if (voting !== "auto")
       yield `${name} is a ${voting} by choice: 'guacamole member set ${name} --voting ${voting}'.`;

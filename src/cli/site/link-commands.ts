@@ -67,6 +67,10 @@ function followCommand(ports: CliPorts) {
       const body = { address: parseEndpoint(address).replace("https://", ""), token };
       const operation = await client.post("/v1/site/follow", { body, deadlineMs: OTHER_SITE_DEADLINE_MS });
       await followAndPrintOperation(ports, client, operation, options);
+      if (!options.wait) return;
+      // The primary site's rules have replaced this cluster's by now, and may be weaker.
+      const gap = (await client.get("/v1/production")).lacks.find(({ code }) => code === "tls");
+      if (gap !== undefined) ports.terminal.err(renderLines([gap.text, `  ${gap.command}`, gap.note ?? ""]));
     });
 }
 

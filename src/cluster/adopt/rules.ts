@@ -8,6 +8,7 @@ import { mayMatchUser } from "../hba/hba-match.ts";
 import { type AccessSpec, type HbaRule, IDENT_MAPS_MAX, type IdentMap, RULES_MAX } from "../hba/hba-rule.ts";
 import { renderIdentLine, renderRuleLine, tokenOf } from "../hba/hba-text.ts";
 import { findDuplicateName } from "../hba/list-edit.ts";
+import { findPlainTextRule } from "../hba/plain-text.ts";
 import type { ClusterState } from "../state.ts";
 import type { AccessFacts } from "./access-facts.ts";
 import { type AdoptionInput, standbyHosts } from "./host.ts";
@@ -57,7 +58,11 @@ export function planRules(adoption: AdoptionInput): PlanPart {
         ...tlsRuleChanges(host),
       ]),
     ],
-    warnings: [...hosts.flatMap(editedFileWarnings), ...adminScopeWarnings(hba)],
+    warnings: [
+      ...hosts.flatMap(editedFileWarnings),
+      ...adminScopeWarnings(hba),
+      ...plainTextWarnings(state, access),
+    ],
     obstacles: [...obstacles, ...specObstacles(state, access)],
     spec: (spec) => (isSameJson(accessInSpec, adoptedAccess) ? spec : { ...spec, access }),
   };
@@ -230,6 +235,16 @@ function adminScopeWarnings(hba: readonly HbaRule[]): string[] {
     ? []
     : [
         `The adopted rules count as set with the scope admin, so those with ${methods.join(", ")} keep admitting superusers and other privileged roles. Once somebody without that scope changes such a rule, these roles need their password`,
+      ];
+}
+
+/** Warns that the server's rules replace default rules that require TLS, if they are weaker. */
+function plainTextWarnings({ spec, requiresTls }: ClusterState, access: AccessSpec): string[] {
+  const rule = requiresTls === undefined ? null : findPlainTextRule({ spec: { ...spec, access } });
+  return rule === null
+    ? []
+    : [
+        `The cluster keeps the server's pg_hba.conf rules, so it will not require TLS: ${rule.text}. To require it after the adoption, run '${rule.command}'`,
       ];
 }
 

@@ -22,11 +22,17 @@ describeStory(
   "a site that is unlinked",
   () => new TwoSites(2),
   (part) => {
+    part("has first taken the other site's weaker rules, and said so", async (sites) => {
+      const { first, second } = sites;
+      await Promise.all([first.bringUp(first.name, { requireTls: false }), second.form(second.name)]);
+      const { exitCode, stderr } = await second.run(...(await sites.invitation()));
+      expect(exitCode).toBe(0);
+      expect(stderr).toContain("guacamole hba change 3 hostssl");
+      await sites.untilSettled();
+    });
+
     part("stops its primary when it comes back", async (sites) => {
       const { first, second } = sites;
-      await sites.bringUp();
-      await second.command(...(await sites.invitation()));
-      await sites.untilSettled();
       sites.cutApart();
       await promote(second);
       await second.command("site", "unlink", "--yes");

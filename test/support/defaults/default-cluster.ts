@@ -9,12 +9,14 @@ export class DefaultCluster {
   readonly story: ClusterStory;
   readonly hosts: readonly DeployedHost[];
   readonly storage: string;
+  readonly hasAdoptedRules: boolean;
   readonly application: Application;
 
   constructor(story: ClusterStory, deployment: Deployment) {
     this.story = story;
     this.hosts = deployment.hosts;
     this.storage = deployment.storage;
+    this.hasAdoptedRules = deployment.hasAdoptedRules === true;
     this.application = new Application(deployment);
   }
 

@@ -24,6 +24,8 @@ export interface Deployment {
   readonly outside: Endpoint;
   /** The directory that all hosts share. Its subdirectory `base` is their `backup-dir`, and `wal` is empty. */
   readonly storage: string;
+  /** Set if the cluster has kept the `pg_hba.conf` rules of an adopted server, which admit plain text. */
+  readonly hasAdoptedRules?: true;
 }
 
 /**

@@ -83,8 +83,11 @@ test("a new site of a new cluster still requires TLS when its rules are reset", 
   const requiresTls = "everywhere" as const;
   const writer = { ...first, requiresTls };
   const copy = mirrored({ ...newlyLinkedStates().second, requiresTls }, writer);
-  const { access: _, ...spec } = copy.spec;
-  expect(accessInForce({ ...copy, spec })).toEqual(accessInForce(writer));
+  expect(copy.spec.access).toBeUndefined();
+  expect(accessInForce(copy)).toEqual(accessInForce(writer));
+  const edited = mirrored(copy, after(writer, ruling(writer, [])));
+  const { access: _, ...spec } = edited.spec;
+  expect(accessInForce({ ...edited, spec })).toEqual(accessInForce(writer));
 });
 
 test("default rules with TLS, powerful roles and reported drift are the same, and their removal too", () => {
