@@ -58,11 +58,8 @@ export function planRules(adoption: AdoptionInput): PlanPart {
         ...tlsRuleChanges(host),
       ]),
     ],
-    warnings: [
-      ...hosts.flatMap(editedFileWarnings),
-      ...adminScopeWarnings(hba),
-      ...plainTextWarnings(state, access),
-    ],
+    warnings: [...hosts.flatMap(editedFileWarnings), ...adminScopeWarnings(hba)],
+    toDo: stepsToRequireTls(state, access),
     obstacles: [...obstacles, ...specObstacles(state, access)],
     spec: (spec) => (isSameJson(accessInSpec, adoptedAccess) ? spec : { ...spec, access }),
   };
@@ -238,13 +235,13 @@ function adminScopeWarnings(hba: readonly HbaRule[]): string[] {
       ];
 }
 
-/** Warns that the server's rules replace default rules that require TLS, if they are weaker. */
-function plainTextWarnings({ spec, requiresTls }: ClusterState, access: AccessSpec): string[] {
+/** Says how to get back the TLS that the cluster has required, if the server's rules are weaker. */
+function stepsToRequireTls({ spec, requiresTls }: ClusterState, access: AccessSpec): string[] {
   const rule = requiresTls === undefined ? null : findPlainTextRule({ spec: { ...spec, access } });
   return rule === null
     ? []
     : [
-        `The cluster keeps the server's pg_hba.conf rules, so it will not require TLS: ${rule.text}. To require it after the adoption, run '${rule.command}'`,
+        `The cluster keeps the server's pg_hba.conf rules, so it does not require TLS: ${rule.text}. Once all clients use TLS, run '${rule.command}'`,
       ];
 }
 

@@ -55,7 +55,7 @@ export const BY_ADOPTION: Route<LocalHosts> = {
       `psql -Xc "ALTER SYSTEM SET synchronous_standby_names = '*'" && pg_ctl reload -D ${hosts.cluster.member("m1").dataDirectory}`,
     );
     await untilStandbyIs(hosts, "sync");
-    expect(await hosts.on("m1", `${ADOPT} 2>&1`)).toContain("will not require TLS");
+    expect(await hosts.on("m1", ADOPT)).toContain("does not require TLS");
     return { ...hosts.deployment, hasAdoptedRules: true };
   },
 };

@@ -154,12 +154,12 @@ describe("the rules of a takeover", () => {
 });
 
 test("the plan says so if the server's rules undo the TLS that the cluster requires", () => {
-  const warningsFor = (rules: string, formed: { readonly requiresTls?: "everywhere" }) => {
+  const stepsFor = (rules: string, formed: { readonly requiresTls?: "everywhere" }) => {
     const seen = takeoverOf({}, [], [{ access: accessOf(rules) }]);
-    return planRules({ ...seen, state: { ...seen.state, ...formed } }).warnings;
+    return planRules({ ...seen, state: { ...seen.state, ...formed } }).toDo;
   };
   const [plain, formed] = ["host all all all scram-sha-256", { requiresTls: "everywhere" }] as const;
-  expect(warningsFor(plain, formed)).toEqual([expect.stringContaining("all all reject --at 1'")]);
-  expect(warningsFor(plain, {})).toEqual([]);
-  expect(warningsFor("hostssl all all all md5\nhost all all 127.0.0.1/32 md5", formed)).toEqual([]);
+  expect(stepsFor(plain, formed)).toEqual([expect.stringContaining("all all reject --at 1'")]);
+  expect(stepsFor(plain, {})).toEqual([]);
+  expect(stepsFor("hostssl all all all md5\nhost all all 127.0.0.1/32 md5", formed)).toEqual([]);
 });
