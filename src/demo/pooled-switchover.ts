@@ -78,7 +78,7 @@ export async function runPooledSwitchover({
       longestWaitMs: Math.round(clients.longestInsertMs),
       acknowledged: clients.acknowledged.length,
       lost: (await clients.findMissingRows()).length,
-      uri: `postgresql://${ROLE_AND_DATABASE_NAME}:${login.password}@${pooler.host}:${pooler.port}/${ROLE_AND_DATABASE_NAME}`,
+      uri: `postgresql://${ROLE_AND_DATABASE_NAME}:${login.password}@${pooler.host}:${pooler.port}/${ROLE_AND_DATABASE_NAME}?sslmode=require`,
     };
     print(describePooledSwitchover(result));
     return result;

@@ -100,7 +100,7 @@ describeManual(import.meta.path, {}, (part) => {
     for (const only of ["cp ", "systemctl"]) await page.run("haproxy", app, { only });
     app.write("/etc/haproxy/orders-ca.crt", await m1.succeed("guacamole", "certificates", "ca"));
     const [dsn = ""] = /postgresql:\S+/.exec(await page.run("print", m1, { only: "dsn" })) ?? [];
-    await untilReached(story, `${dsn}&${VERIFIED.replace(" ", "&")}`, /^m3\|f$/);
+    await untilReached(story, dsn, /^m3\|f$/);
     await untilReached(story, `host=127.0.0.1 port=5000 ${AS_APP}`, /^m3\|f$/);
     await untilReached(story, `host=127.0.0.1 port=5001 ${AS_APP}`, /^m[12]\|t$/);
   });

@@ -145,7 +145,7 @@ export const MemberSchema = t.Object(
     peerAddress: t.String(),
     postgresAddress: t.String({
       description:
-        "host:port of its PostgreSQL. For a connection string that finds the primary after a failover, list those of all members of the kind `data`, and add `target_session_attrs=read-write`. For the poolers, take `pooler.address` instead",
+        "host:port of its PostgreSQL. For a connection string that finds the primary after a failover, list those of all members of the kind `data`, and add `target_session_attrs=read-write` and `sslmode=require`. For the poolers, take `pooler.address` instead",
     }),
     tags: t.Object(TAG_FIELDS),
     data: t.Union([t.Literal("none"), t.Literal("ready"), t.Literal("replace")]),

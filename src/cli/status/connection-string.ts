@@ -10,6 +10,7 @@ import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { PGBOUNCER_NAME_PATTERN, READ_SUFFIX } from "../../cluster/pooler/pooler.ts";
 import type { PoolMode } from "../../cluster/pooler/pooler-spec.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
+import type { TlsChoice } from "./dsn-tls.ts";
 import { djangoSettings, railsSettings } from "./framework-settings.ts";
 
 export const FORMATS = [
@@ -49,6 +50,10 @@ export interface ConnectionRequest {
   readonly mode?: PoolMode;
   /** The address of a load balancer, which chooses the server. It is ignored if `poolers` is set. */
   readonly address?: string | undefined;
+  /** What the `pg_hba.conf` rules allow this client. If it is absent, the string requires TLS. */
+  readonly tls?: TlsChoice;
+  /** The path, on the client's host, of the CA certificates against which the client verifies the server. */
+  readonly caFile?: string | undefined;
   /** Additional parameters for the driver. */
   readonly more?: DriverParameters;
 }
@@ -112,10 +117,22 @@ const JDBC_SERVER_TYPES = { primary: "primary", standby: "preferSecondary", any:
  */
 const POSTGRES_JS_ATTRIBUTES = { primary: "primary", standby: "prefer-standby", any: undefined } as const;
 
+/** The value of Npgsql's `SSL Mode` for each `sslmode`. */
+const NPGSQL_SSL_MODES = { disable: "Disable", require: "Require", "verify-full": "VerifyFull" } as const;
+/**
+ * The drivers that cannot find out by themselves whether the rules want TLS. postgres.js and node-postgres never
+ * try both, and pgx 4 gives up all hosts if a rule refuses its second try of a standby.
+ */
+const FORMATS_WITHOUT_FALLBACK: readonly ConnectionRequest["format"][] = [
+  "pgx",
+  "postgres.js",
+  "node-postgres",
+];
+
 type DriverFormatter = (addresses: readonly string[], request: ConnectionRequest) => string;
 
 const FORMATTERS_BY_DRIVER: Readonly<Record<ConnectionRequest["format"], DriverFormatter>> = {
-  uri: plainUri,
+  uri: (addresses, request) => uri(addresses, request, addresses.length > 1 ? {} : roleParameterOf(request)),
   keywords: (addresses, request) => keywords(addresses, request, roleParameterOf(request)),
   libpq,
   // `connect_timeout` is left out, because PDO overrides it with its own option.
@@ -128,11 +145,9 @@ const FORMATTERS_BY_DRIVER: Readonly<Record<ConnectionRequest["format"], DriverF
   psycopg: libpq,
   asyncpg,
   jdbc,
-  // The keyword format has a port for each host, and needs no brackets for IPv6. `sslmode` is `require`,
-  // because with `prefer` pgx tries a standby again without TLS, and version 4 gives up if a `pg_hba.conf`
-  // rule refuses that.
+  // The keyword format has a port for each host, and needs no brackets for IPv6.
   pgx: (addresses, request) =>
-    keywords(addresses, request, { sslmode: "require", connect_timeout: connectTimeoutSeconds(request) }),
+    keywords(addresses, request, { connect_timeout: connectTimeoutSeconds(request) }),
   npgsql,
   "postgres.js": postgresJs,
   "node-postgres": nodePostgres,
@@ -158,9 +173,16 @@ const FORMATTERS_BY_DRIVER: Readonly<Record<ConnectionRequest["format"], DriverF
 
 /**
  * Builds the connection string in the requested format.
- * @throws {CliError} if no member has PostgreSQL, or if the driver cannot read the addresses or names.
+ * @throws {CliError} if no member has PostgreSQL, if the driver cannot read the addresses or names, or if the
+ * rules would refuse a client that verifies the server.
  */
 export function connectionString({ members }: ClusterDocument, request: ConnectionRequest): string {
+  if (request.caFile !== undefined && request.tls?.mode === "disable")
+    throw new CliError(
+      EXIT.refused,
+      `The pg_hba.conf rules admit this client only without TLS (rule ${request.tls.rule}), so it cannot verify the server.`,
+      "Add a hostssl rule for it with 'guacamole hba add', or leave out --ca-file.",
+    );
   if (request.poolers !== undefined)
     return FORMATTERS_BY_DRIVER[request.format](request.poolers, adaptRequestToPooler(request));
   if (request.address !== undefined)
@@ -200,8 +222,10 @@ export function driverOptions(request: ConnectionRequest): string | null {
   }
   if (format === "asyncpg")
     return `timeout=${connectTimeoutSeconds(request)}${mode === "transaction" ? ", statement_cache_size=0" : ""}`;
-  if (format === "node-postgres")
-    return `{ ssl: { ca }, connectionTimeoutMillis: ${connectTimeoutSeconds(request) * 1_000}, keepAlive: true, keepAliveInitialDelayMillis: ${KEEPALIVE.idleSeconds * 1_000} }`;
+  if (format === "node-postgres") {
+    const ssl = sslModeOf(request) === "require" ? "ssl: { ca }, " : "";
+    return `{ ${ssl}connectionTimeoutMillis: ${connectTimeoutSeconds(request) * 1_000}, keepAlive: true, keepAliveInitialDelayMillis: ${KEEPALIVE.idleSeconds * 1_000} }`;
+  }
   if (format === "pgx" && mode === "transaction")
     return "config.DefaultQueryExecMode = pgx.QueryExecModeExec (version 4: config.PreferSimpleProtocol = true)";
   return format === "psycopg" && mode === "transaction" ? "prepare_threshold=None" : null;
@@ -246,23 +270,32 @@ function roleParameterOf({ role }: ConnectionRequest): DriverParameters {
   return { target_session_attrs: role === "any" ? undefined : TARGET_SESSION_ATTRS[role] };
 }
 
-/** Renders the format `uri`. It always has a parameter, because scripts append `&sslmode=…` to it. */
-function plainUri(addresses: readonly string[], request: ConnectionRequest): string {
-  const [only, ...others] = addresses;
-  if (only === undefined || others.length > 0 || request.role !== "any") return uri(addresses, request, {});
-  // Repeating the port changes nothing, and every driver that reads libpq's URIs accepts it.
-  return uri(addresses, request, { ...roleParameterOf(request), port: `${splitHostPort(only).port}` });
+/** Returns the string's `sslmode`, or undefined if it leaves the driver to try with and without TLS. */
+export function sslModeOf({
+  tls,
+  caFile,
+  format,
+}: ConnectionRequest): keyof typeof NPGSQL_SSL_MODES | undefined {
+  if (caFile !== undefined) return "verify-full";
+  if (tls?.mode !== "depends") return tls?.mode ?? "require";
+  return FORMATS_WITHOUT_FALLBACK.includes(format) ? "require" : undefined;
+}
+
+function tlsParametersOf(request: ConnectionRequest): DriverParameters {
+  return { sslmode: sslModeOf(request), sslrootcert: request.caFile };
 }
 
 function uri(
   addresses: readonly string[],
-  { user, database = "", role, more }: ConnectionRequest,
+  request: ConnectionRequest,
   formatParameters: DriverParameters,
 ): string {
+  const { user, database = "", role, more } = request;
   const userPrefix = user === undefined ? "" : `${encodeURIComponent(user)}@`;
   const query = renderQuery({
     target_session_attrs: TARGET_SESSION_ATTRS[role],
     ...formatParameters,
+    ...tlsParametersOf(request),
     ...more,
   });
   return `postgresql://${userPrefix}${addresses.join(",")}/${encodeURIComponent(database)}${query && `?${query}`}`;
@@ -277,9 +310,10 @@ function libpq(addresses: readonly string[], request: ConnectionRequest): string
 
 function keywordValues(
   addresses: readonly string[],
-  { user, database, role, more }: ConnectionRequest,
+  request: ConnectionRequest,
   formatParameters: DriverParameters,
 ): DriverParameters {
+  const { user, database, role, more } = request;
   const endpoints = addresses.map(splitHostPort);
   return {
     host: endpoints.map(({ host }) => host).join(","),
@@ -288,6 +322,7 @@ function keywordValues(
     dbname: database,
     target_session_attrs: TARGET_SESSION_ATTRS[role],
     ...formatParameters,
+    ...tlsParametersOf(request),
     ...more,
   };
 }
@@ -317,6 +352,12 @@ function unquotedKeywords(
       EXIT.refused,
       "PDO and DBD::Pg cannot read a name with ';' in a connection string.",
       "Leave the name out, and give it to the application as PGUSER or PGDATABASE.",
+    );
+  if (request.caFile?.includes(";"))
+    throw new CliError(
+      EXIT.refused,
+      "PDO and DBD::Pg cannot read a path with ';' in a connection string.",
+      "Save the CA certificates under another path.",
     );
   return joinParameters(keywordValues(addresses, request, formatParameters), " ", (value) =>
     value === "" ? "''" : value.replaceAll(/[\s\\'"=]/g, "\\$&"),
@@ -348,13 +389,15 @@ function jdbc(addresses: readonly string[], request: ConnectionRequest): string 
     // After a failed COPY, PgBouncer up to 1.25.2 forwards the replies to statements that it has prepared
     // again by itself, and pgJDBC loses track of the protocol.
     prepareThreshold: request.mode === "transaction" ? 0 : undefined,
+    ...tlsParametersOf(request),
     ...more,
   });
   return `jdbc:postgresql://${addresses.join(",")}/${encodeURIComponent(database)}?${query}`;
 }
 
 function npgsql(addresses: readonly string[], request: ConnectionRequest): string {
-  const { user, database, role, more } = request;
+  const { user, database, role, caFile, more } = request;
+  const sslMode = sslModeOf(request);
   const values = {
     Host: addresses.join(","),
     Username: user,
@@ -366,6 +409,8 @@ function npgsql(addresses: readonly string[], request: ConnectionRequest): strin
     "Host Recheck Seconds": HOST_RECHECK_SECONDS,
     "TCP Keepalive Time": KEEPALIVE.idleSeconds,
     "TCP Keepalive Interval": KEEPALIVE.intervalSeconds,
+    "SSL Mode": sslMode && NPGSQL_SSL_MODES[sslMode],
+    "Root Certificate": caFile,
     ...more,
   };
   return joinParameters(values, ";", (value) =>
@@ -393,8 +438,6 @@ function postgresJs(addresses: readonly string[], request: ConnectionRequest): s
       // host while it is the primary.
       target_session_attrs: addresses.length > 1 ? POSTGRES_JS_ATTRIBUTES[role] : undefined,
       database: isPathSafe ? undefined : database,
-      // `prefer` is the default of the other drivers, whereas postgres.js uses no TLS by default.
-      sslmode: "prefer",
       connect_timeout: connectTimeoutSeconds(request),
       keep_alive: KEEPALIVE.idleSeconds,
       backoff: POSTGRES_JS_BACKOFF_SECONDS,
@@ -403,8 +446,8 @@ function postgresJs(addresses: readonly string[], request: ConnectionRequest): s
 }
 
 /**
- * Renders the URI for node-postgres. It has no `sslmode`, because that would override the driver's option
- * `ssl`, which holds the CA.
+ * Renders the URI for node-postgres. It never has `sslmode=require`, because that would override the driver's
+ * option `ssl`, which holds the CA.
  */
 function nodePostgres([address]: readonly string[], request: ConnectionRequest): string {
   const { user, database = "" } = request;
@@ -421,7 +464,8 @@ function nodePostgres([address]: readonly string[], request: ConnectionRequest):
       "node-postgres cannot read a database's name with '?' or '#' in a connection string.",
       "Give it the values of --format keywords as options.",
     );
-  return `postgresql://${user === undefined ? "" : `${encodeURIComponent(user)}@`}${address}/${encodeURI(database)}`;
+  const query = sslModeOf(request) === "require" ? "" : `?${renderQuery(tlsParametersOf(request))}`;
+  return `postgresql://${user === undefined ? "" : `${encodeURIComponent(user)}@`}${address}/${encodeURI(database)}${query}`;
 }
 
 export interface HostPort {

@@ -1,5 +1,7 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { isLoopback } from "../../base/ip-network.ts";
+import { hasControlCharacters } from "../../base/plain-text.ts";
 import { keepsPreparedStatements } from "../../cluster/pooler/pooler-spec.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -14,7 +16,8 @@ import {
   TARGET_ROLES,
 } from "./connection-string.ts";
 import { type ChosenLogin, chooseLogin } from "./dsn-login.ts";
-import { HAPROXY_PORTS, keptStatementNoticesFor, noticesFor, urlOnlyNoticesFor } from "./dsn-notices.ts";
+import { HAPROXY_PORTS, keptStatementNoticesFor, noticesFor } from "./dsn-notices.ts";
+import { chooseTls } from "./dsn-tls.ts";
 
 const NO_TIMEOUTS_NOTICE =
   "This string has no time limits, so a dead host can block a client for minutes. To add timeouts, name your driver with --format: see docs/reference/drivers.md.\n";
@@ -32,7 +35,7 @@ export function dsnCommand(ports: CliPorts) {
   return clientCommand("dsn")
     .summary("print the connection string for applications")
     .description(
-      "Prints a multi-host connection string, with which clients find the primary automatically, including after a failover. It contains no password. The driver formats include the timeouts that do not limit a query's duration; uri and keywords have none, because no timeout option is common to all drivers. What a driver still needs is printed on stderr. Every driver recovers fastest through 'guacamole haproxy', with --address. With --pooler, the string and options match the pool mode of --user.",
+      "Prints a multi-host connection string, with which clients find the primary automatically, including after a failover. It contains no password. It requires TLS, unless the pg_hba.conf rules admit the client only without it. The driver formats include the timeouts that do not limit a query's duration; uri and keywords have none, because no timeout option is common to all drivers. What a driver still needs is printed on stderr. Every driver recovers fastest through 'guacamole haproxy', with --address. With --pooler, the string and options match the pool mode of --user.",
     )
     .option(
       "--user <role>",
@@ -58,9 +61,14 @@ export function dsnCommand(ports: CliPorts) {
       "use only this address: a load balancer or virtual IP (VIP) in front of the servers or, with --pooler, the poolers",
       parseAddressOption,
     )
+    .option(
+      "--ca-file <path>",
+      "verify the server against this file on the application's host, which holds the output of 'guacamole certificates ca'",
+      parseCaFileOption,
+    )
     .addHelpText(
       "after",
-      '\nExamples:\n  psql "$(guacamole dsn --format libpq --user app --database orders)"\n  guacamole dsn --role standby --format jdbc\n  guacamole dsn --address 127.0.0.1:5000 --format rails --user app --database orders',
+      '\nExamples:\n  psql "$(guacamole dsn --format libpq --user app --database orders)"\n  guacamole dsn --role standby --format jdbc --ca-file /etc/ssl/orders-ca.crt\n  guacamole dsn --address 127.0.0.1:5000 --format rails --user app --database orders',
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
@@ -79,7 +87,16 @@ export function dsnCommand(ports: CliPorts) {
       const poolerOptions = poolers && pooler && { poolers, mode: poolModeOf(pooler, chosen) };
       const keptNotices =
         pooler && keepsPreparedStatements(pooler.settings) ? keptStatementNoticesFor(options.format) : [];
-      const request = { ...options, user: chosen?.login, delayed, ...poolerOptions };
+      const { rules } = await client.get("/v1/access/hba");
+      const tls = chooseTls(
+        rules.map(({ number: _, text: __, ...rule }) => rule),
+        {
+          user: chosen?.login,
+          database: options.database,
+          mayBeLoopback: usesLoopback(cluster, options.address),
+        },
+      );
+      const request = { ...options, user: chosen?.login, delayed, tls, ...poolerOptions };
       const [dsn, neededOptions] = [connectionString(cluster, request), driverOptions(request)];
       printResult(
         ports,
@@ -93,13 +110,7 @@ export function dsnCommand(ports: CliPorts) {
         );
       const isGenericFormat = options.format === "uri" || options.format === "keywords";
       if (isGenericFormat && ports.terminal.isInteractive) ports.terminal.err(NO_TIMEOUTS_NOTICE);
-      for (const note of [
-        ...noticesFor(request),
-        ...urlOnlyNoticesFor(request, dsn),
-        ...keptNotices,
-        ...notes,
-      ])
-        ports.terminal.err(`${note}\n`);
+      for (const note of [...noticesFor(request), ...keptNotices, ...notes]) ports.terminal.err(`${note}\n`);
       const bypassesPoolers =
         poolers === undefined &&
         !hasServerPortOfHaproxy(options.address) &&
@@ -129,6 +140,22 @@ function hasPoolerPort({ members }: ClusterDocument, address: string | undefined
     pooler === undefined ? [] : [splitHostPort(pooler.address).port, String(HAPROXY_PORTS.pooler)],
   );
   return address !== undefined && poolerPorts.includes(splitHostPort(address).port);
+}
+
+/** Checks whether the last step to a server or a pooler may be over loopback. HAProxy uses the members' addresses. */
+function usesLoopback({ members }: ClusterDocument, address: string | undefined): boolean {
+  const addresses = members.map(({ postgresAddress }) => postgresAddress);
+  if (address !== undefined && !hasServerPortOfHaproxy(address)) addresses.push(address);
+  return addresses.map(splitHostPort).some(({ host }) => host === "localhost" || isLoopback(host));
+}
+
+/**
+ * Validates the value of `--ca-file`. The file is not read, because it is on another host.
+ * @throws {InvalidArgumentError} if it cannot be a path.
+ */
+function parseCaFileOption(text: string): string {
+  if (text !== "" && !hasControlCharacters(text)) return text;
+  throw new InvalidArgumentError("Must be the path of a file, such as /etc/ssl/orders-ca.crt.");
 }
 
 /** Validates the value of `--address`. @throws {InvalidArgumentError} if it is not `host:port`. */

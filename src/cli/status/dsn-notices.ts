@@ -1,6 +1,6 @@
 /** Says what an application still needs besides the connection string that `guacamole dsn` prints. */
 
-import { type ConnectionRequest, splitHostPort } from "./connection-string.ts";
+import { type ConnectionRequest, splitHostPort, sslModeOf } from "./connection-string.ts";
 
 /** The ports of `guacamole haproxy` unless others are chosen. */
 export const HAPROXY_PORTS = { write: 5000, read: 5001, pooler: 6432 };
@@ -47,17 +47,6 @@ export function keptStatementNoticesFor(format: ConnectionRequest["format"]): re
   return TO_PREPARE[format] === undefined ? [] : [`${opening} For the speed, ${TO_PREPARE[format]}.`];
 }
 
-/**
- * Returns the notice for an application that passes only a URL to node-postgres. That URL cannot be the printed
- * one, because it fails wherever the file is missing, even with the CA in the driver's options.
- */
-export function urlOnlyNoticesFor({ format }: ConnectionRequest, dsn: string): readonly string[] {
-  if (format !== "node-postgres") return [];
-  return [
-    `If the application takes only a URL, save the output of 'guacamole certificates ca' in a file, and put its path in place of CA_FILE: ${dsn}?sslmode=verify-full&sslrootcert=CA_FILE`,
-  ];
-}
-
 /** Checks whether a host is the client's own, under a name that every member's certificate has. */
 export function isLocalHost(host: string): boolean {
   return host === "127.0.0.1" || host === "localhost";
@@ -65,14 +54,30 @@ export function isLocalHost(host: string): boolean {
 
 /** Returns the notices that a script's author needs as much as a person at a terminal. */
 export function noticesFor(request: ConnectionRequest): readonly string[] {
-  return [usageNoticeFor, deadHostNoticeFor, certificateNoticeFor]
+  return [tlsNoticeFor, usageNoticeFor, deadHostNoticeFor, certificateNoticeFor]
     .map((noticeFor) => noticeFor(request))
     .filter((notice) => notice !== null);
 }
 
-function usageNoticeFor({ format, mode }: ConnectionRequest): string | null {
+function tlsNoticeFor(request: ConnectionRequest): string | null {
+  const { tls, caFile } = request;
+  if (tls === undefined || tls.mode === "require" || caFile !== undefined) return null;
+  if (tls.mode === "disable")
+    return `This string turns TLS off, because the pg_hba.conf rules admit this client only without it (rule ${tls.rule}).`;
+  const cause = `Rule ${tls.rule} of pg_hba.conf may admit some clients only without TLS`;
+  return sslModeOf(request) === undefined
+    ? `${cause}, so this string also accepts a server without TLS. If 'guacamole hba explain --ssl' admits your client, add --ca-file.`
+    : `${cause}. This string requires TLS, so such a client needs sslmode=disable instead.`;
+}
+
+function usageNoticeFor(request: ConnectionRequest): string | null {
+  const { format, mode } = request;
+  const aboutCa =
+    sslModeOf(request) === "require"
+      ? "ca is the output of 'guacamole certificates ca'. If the application takes only a URL, add --ca-file. "
+      : "";
   if (format === "node-postgres")
-    return "ca is the output of 'guacamole certificates ca'. Add pool.on(\"error\", console.error), and a handler on each client that you check out, or an ended session ends the process.";
+    return `${aboutCa}Add pool.on("error", console.error), and a handler on each client that you check out, or an ended session ends the process.`;
   if (format === "postgres.js")
     return "Unlike version 4, postgres.js 3.4 throws an uncaught TypeError if a session ends inside a transaction, as in a failover. Let the process end, and have it restarted.";
   if (format === "rails" && mode === "transaction")
@@ -93,13 +98,13 @@ function deadHostNoticeFor({ format, address, poolers, role }: ConnectionRequest
   return `${problems.join(" ")} To avoid that, run HAProxy on the application's host ('guacamole haproxy'), and add --address 127.0.0.1:${port}.`;
 }
 
-function certificateNoticeFor({ format, address }: ConnectionRequest): string | null {
-  if (address === undefined) return null;
+function certificateNoticeFor({ format, address, caFile, tls }: ConnectionRequest): string | null {
+  if (address === undefined || tls?.mode === "disable") return null;
   const { host } = splitHostPort(address);
   if (isLocalHost(host)) return null;
   const why =
-    format === "node-postgres"
-      ? "node-postgres verifies the server's certificate, so"
+    format === "node-postgres" || caFile !== undefined
+      ? "The client verifies the server's certificate, so"
       : "If the client verifies the server's certificate,";
   return `${why} it must name ${host}: add "${host}" to [postgres] certificate-names in each host's guacamole.toml, and restart guacamole.`;
 }

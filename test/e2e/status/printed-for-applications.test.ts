@@ -137,7 +137,7 @@ describeLife(
     });
 
     part(
-      "node-postgres connects with the URL of the notice, and a pooler rejects it without TLS",
+      "node-postgres connects with the URL of --ca-file, and a pooler rejects it without TLS",
       async (life) => {
         const caFile = join(life.cluster.root, "ca.crt");
         writeFileSync(caFile, await life.command("certificates", "ca"));
@@ -145,10 +145,10 @@ describeLife(
           [toServer(), "no encryption"],
           [toPooler(), "SSL required"],
         ] as const) {
-          const { text, notices } = await dsn(life, "--format", "node-postgres", ...way);
+          const { text } = await dsn(life, "--format", "node-postgres", ...way);
           expect(await outputOf(["node", NODE_LOGIN, text])).toContain(refusal);
-          const [url = ""] = /postgresql:\S+/.exec(notices) ?? [];
-          expect(await outputOf(["node", NODE_LOGIN, url.replace("CA_FILE", caFile)])).toBe(APP.user);
+          const verifying = await dsn(life, "--format", "node-postgres", "--ca-file", caFile, ...way);
+          expect(await outputOf(["node", NODE_LOGIN, verifying.text])).toBe(APP.user);
         }
       },
     );

@@ -11,12 +11,14 @@ import { isolatedPrimaryLaws } from "./laws/isolated-primary.ts";
 import { isolatedStandbyLaws } from "./laws/isolated-standby.ts";
 import type { Laws } from "./laws/law.ts";
 import { pooledSessionLaws } from "./laws/pooled-session.ts";
+import { printedStringLaws } from "./laws/printed-string.ts";
 import { requiredTlsLaws } from "./laws/required-tls.ts";
 import { revokedJoinTokenLaws } from "./laws/strange-hosts.ts";
 import { undoLaws } from "./laws/undo.ts";
 
 /** The undo comes late, because it has to turn archiving on. */
 const LAWS: readonly Laws[] = [
+  printedStringLaws,
   pooledSessionLaws,
   requiredTlsLaws,
   isolatedStandbyLaws,

@@ -113,11 +113,11 @@ test.each([
 const ALL = "m1.test:6432,m2.test:6432,m3.test:6432";
 
 test.each([
-  ["", `postgresql://${ALL}/orders?target_session_attrs=any\n`],
-  [" --role standby", `postgresql://${ALL}/orders_ro?target_session_attrs=any\n`],
+  ["", `postgresql://${ALL}/orders?target_session_attrs=any&sslmode=require\n`],
+  [" --role standby", `postgresql://${ALL}/orders_ro?target_session_attrs=any&sslmode=require\n`],
   [" --role standby --format jdbc", `jdbc:postgresql://${ALL}/orders_ro?targetServerType=any&`],
   [" --format npgsql", ";No Reset On Close=true\n"],
-  [" --format postgres.js", `postgresql://${ALL}/orders?sslmode=prefer&`],
+  [" --format postgres.js", `postgresql://${ALL}/orders?connect_timeout=5&`],
   [" --format pgx --address [fd00::9]:6432", "host=fd00::9 port=6432 dbname=orders "],
   [" --format node-postgres", "postgresql://m1.test:6432/orders\n"],
 ])("dsn --pooler%s", async (words, expected) => {
@@ -168,7 +168,7 @@ test("an address with the poolers' port gets the workarounds, even without --poo
   const other = await run("dsn --format pdo --address 127.0.0.1:7000");
   expect(other.err).toMatch(/^(?!.*DISABLE_PREPARES).*add --pooler/s);
   const readers = await run("dsn --role standby --database orders_ro --address lb:6432");
-  expect(readers.out).toContain("/orders_ro?port=6432\n");
+  expect(readers.out).toContain("/orders_ro?sslmode=require\n");
 });
 
 test.each(["5000", "5001"])("HAProxy's port %s is not taken for a pooler's", async (port) => {

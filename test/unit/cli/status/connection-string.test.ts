@@ -31,35 +31,36 @@ test("dsn names every host that has PostgreSQL", async () => {
   const { code, out } = await member.guacamole(["dsn", "--user", "app", "--database", "orders"]);
   expect(code).toBe(0);
   expect(out).toMatch(
-    /^postgresql:\/\/app@m1\.test:\d+,m2\.test:\d+,m3\.test:\d+\/orders\?target_session_attrs=read-write\n$/,
+    /^postgresql:\/\/app@m1\.test:\d+,m2\.test:\d+,m3\.test:\d+\/orders\?target_session_attrs=read-write&sslmode=require\n$/,
   );
 });
 
-const LIMITS = "keepalives_idle=2 keepalives_interval=1 keepalives_count=8 tcp_user_timeout=10000";
+const LIMITS =
+  "keepalives_idle=2 keepalives_interval=1 keepalives_count=8 tcp_user_timeout=10000 sslmode=require";
 const cases: readonly [ConnectionRequest, string][] = [
   [
     { user: "o'neil@x", database: "a/b c", role: "standby", format: "uri" },
-    "postgresql://o'neil%40x@10.0.0.1:5432,[fd00::2]:5433/a%2Fb%20c?target_session_attrs=prefer-standby",
+    "postgresql://o'neil%40x@10.0.0.1:5432,[fd00::2]:5433/a%2Fb%20c?target_session_attrs=prefer-standby&sslmode=require",
   ],
   [
     { user: "o'neil", database: "a b", role: "any", format: "keywords" },
-    "host=10.0.0.1,fd00::2 port=5432,5433 user='o\\'neil' dbname='a b'",
+    "host=10.0.0.1,fd00::2 port=5432,5433 user='o\\'neil' dbname='a b' sslmode=require",
   ],
   [
     { user: "app", database: "orders", role: "standby", format: "jdbc" },
-    "jdbc:postgresql://10.0.0.1:5432,[fd00::2]:5433/orders?user=app&targetServerType=preferSecondary&connectTimeout=5&hostRecheckSeconds=1&tcpKeepAlive=true",
+    "jdbc:postgresql://10.0.0.1:5432,[fd00::2]:5433/orders?user=app&targetServerType=preferSecondary&connectTimeout=5&hostRecheckSeconds=1&tcpKeepAlive=true&sslmode=require",
   ],
   [
     { role: "primary", format: "libpq" },
-    "postgresql://10.0.0.1:5432,[fd00::2]:5433/?target_session_attrs=read-write&connect_timeout=5&keepalives_idle=2&keepalives_interval=1&keepalives_count=8&tcp_user_timeout=10000",
+    "postgresql://10.0.0.1:5432,[fd00::2]:5433/?target_session_attrs=read-write&connect_timeout=5&keepalives_idle=2&keepalives_interval=1&keepalives_count=8&tcp_user_timeout=10000&sslmode=require",
   ],
   [
     { role: "primary", format: "pgx" },
-    "host=10.0.0.1,fd00::2 port=5432,5433 target_session_attrs=read-write sslmode=require connect_timeout=5",
+    "host=10.0.0.1,fd00::2 port=5432,5433 target_session_attrs=read-write connect_timeout=5 sslmode=require",
   ],
   [
     { user: "app", database: 'a;b="c"', role: "primary", format: "npgsql" },
-    'Host=10.0.0.1:5432,[fd00::2]:5433;Username=app;Database="a;b=""c""";Target Session Attributes=read-write;Timeout=5;Host Recheck Seconds=1;TCP Keepalive Time=2;TCP Keepalive Interval=1',
+    'Host=10.0.0.1:5432,[fd00::2]:5433;Username=app;Database="a;b=""c""";Target Session Attributes=read-write;Timeout=5;Host Recheck Seconds=1;TCP Keepalive Time=2;TCP Keepalive Interval=1;SSL Mode=Require',
   ],
   [
     { user: "o'n", database: 'db="a b"', role: "primary", format: "pdo" },
@@ -71,11 +72,11 @@ const cases: readonly [ConnectionRequest, string][] = [
   ],
   [
     { user: "app", database: "orders", role: "primary", format: "asyncpg" },
-    "postgresql://app@/orders?target_session_attrs=read-write&host=10.0.0.1%3A5432%2C%5Bfd00%3A%3A2%5D%3A5433",
+    "postgresql://app@/orders?target_session_attrs=read-write&host=10.0.0.1%3A5432%2C%5Bfd00%3A%3A2%5D%3A5433&sslmode=require",
   ],
   [
     { database: "orders", role: "primary", format: "asyncpg", address: "10.0.0.9:5000" },
-    "postgresql://10.0.0.9:5000/orders",
+    "postgresql://10.0.0.9:5000/orders?sslmode=require",
   ],
 ];
 test.each(cases)("%p", (asked, expected) => {
@@ -100,7 +101,7 @@ test("options that no string can hold stay out of what a script reads, and so do
   expect(out).toMatch(/^postgresql:\S+\n$/);
   expect(err).toMatch(/: timeout=5\n.*HAProxy/);
   const json = await member.guacamole(["dsn", "--format", "asyncpg", "--address", "a:1", "--output", "json"]);
-  expect(JSON.parse(json.out)).toEqual({ dsn: "postgresql://a:1/", options: "timeout=5" });
+  expect(JSON.parse(json.out)).toEqual({ dsn: "postgresql://a:1/?sslmode=require", options: "timeout=5" });
   expect(json.err).not.toContain("HAProxy");
 });
 
@@ -152,6 +153,7 @@ test("Rails gets YAML that is no template, and no connect_timeout for several ho
     keepalives_interval: 1,
     keepalives_count: 8,
     tcp_user_timeout: 10_000,
+    sslmode: "require",
   });
   const pooled = { ...ODD, format: "rails", poolers: ["127.0.0.1:6432"], mode: "transaction" } as const;
   expect(parse(connectionString(at(), pooled))).toMatchObject({
@@ -170,7 +172,7 @@ test("Django gets a dictionary, without server-side cursors in transaction pooli
     USER: ODD.user,
     HOST: "10.0.0.1,fd00::2",
     PORT: "5432,5433",
-    OPTIONS: { target_session_attrs: "read-write", connect_timeout: 5 },
+    OPTIONS: { target_session_attrs: "read-write", connect_timeout: 5, sslmode: "require" },
   });
   expect(direct).not.toHaveProperty("DISABLE_SERVER_SIDE_CURSORS");
   const pooled = { ...ODD, format: "django", poolers: TWO, mode: "transaction" } as const;
