@@ -3,7 +3,6 @@ import { randomInt } from "node:crypto";
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { ORDERS_TABLE } from "../../support/applications/application.ts";
 import { LocalHaproxy } from "../../support/applications/local-haproxy.ts";
 import {
   type Path,
@@ -24,8 +23,9 @@ import { GuacamoleServers } from "../failover/rivals/guacamole.ts";
 import { PatroniServers } from "../failover/rivals/patroni.ts";
 import type { PatroniInstallation } from "../failover/rivals/patroni-installations.ts";
 import { haproxyFile } from "../failover/rivals/patroni-poolers.ts";
-import { BENCH_USER, connect, SLOW } from "../failover/writers.ts";
+import { SLOW } from "../failover/writers.ts";
 import { secured } from "../load/secured.ts";
+import { connectAsTenant, createOrders, createTenant, createTenantWithSql, TENANT } from "./tenant.ts";
 
 export interface SetUp {
   /** Its writers are the probe: they reach each server directly, over connections that are open before the failure. */
@@ -53,10 +53,12 @@ export async function setUpGuacamole(path: Path, stacks: readonly Stack[], groun
     logsDirectory: ground.common.logsDirectory ?? null,
     ...(usesPoolers(path) && { pgbouncer: pgBouncerProgram() }),
   });
-  const arena = await openWithOrders(rival, ground);
+  const arena = await openWithOrders(rival, ground, (_, password) =>
+    createTenant(rival.configPath, password),
+  );
   for (const pooler of usesPoolers(path) ? rival.poolers : [])
     await until(ground.common.clock, `the pooler of ${pooler.name} serves`, () => serves(pooler, arena));
-  const asked = { configPath: rival.configPath, user: BENCH_USER, database: BENCH_USER };
+  const asked = { configPath: rival.configPath, ...TENANT };
   const settings = new Map<Stack, Printed>();
   for (const stack of stacks) {
     const printed = await printedFor(stack, path, asked);
@@ -81,7 +83,7 @@ export async function setUpPatroni(
   const directory = makeDirectory(ground);
   const parameters = secured(directory);
   const rival = new PatroniServers("tight", { ...ground.common, parameters }, installation);
-  const arena = await openWithOrders(rival, ground);
+  const arena = await openWithOrders(rival, ground, createTenantWithSql);
   const ca = readFileSync(parameters.ssl_cert_file, "utf8");
   const settings = new Map([...ours].map(([stack, printed]) => [stack, { ...printed, ca }]));
   const file = join(directory, "haproxy.cfg");
@@ -89,16 +91,21 @@ export async function setUpPatroni(
   return { arena, settings, haproxy: startHaproxy(file, ground) };
 }
 
-async function openWithOrders(rival: Rival, { common, cleanUps }: Ground): Promise<Arena> {
+async function openWithOrders(
+  rival: Rival,
+  { common, cleanUps }: Ground,
+  addTenant: (primary: RivalServer, password: string) => Promise<void>,
+): Promise<Arena> {
   const arena = await openArena(rival, cleanUps, common.clock, SLOW);
-  const sql = connect(await primaryOf(arena), arena.password);
-  await sql.unsafe(ORDERS_TABLE).finally(() => sql.end({ timeout: 1 }));
+  const primary = await primaryOf(arena);
+  await addTenant(primary, arena.password);
+  await createOrders(primary, arena.password);
   arena.writers.start();
   return arena;
 }
 
 async function serves(pooler: RivalServer, { password }: Arena): Promise<boolean> {
-  const sql = connect(pooler, password);
+  const sql = connectAsTenant(pooler, password);
   const [answer] = await Promise.allSettled([sql`select 1`]);
   await sql.end({ timeout: 0 });
   return answer.status === "fulfilled";

@@ -5,9 +5,9 @@ import { untilTrue } from "../../support/until.ts";
 import { type Arena, primaryOf } from "../failover/arena.ts";
 import { postmasterPid, signal } from "../failover/bench-hosts.ts";
 import type { RivalServer } from "../failover/rival.ts";
-import { connect } from "../failover/writers.ts";
 import { busyShareSince, processorTicks } from "../resources.ts";
 import type { SetUp } from "./set-ups.ts";
+import { connectAsTenant } from "./tenant.ts";
 
 /** In the order in which one cluster gets them: only at first is the primary sure to be on the first host. */
 export const FAILURES = ["host-death", "crash", "switchover"] as const;
@@ -98,7 +98,7 @@ export async function runTrial(
       return { application, ...recoveryOf(application, outcome, { atWallMs, beganWallMs, backWallMs }) };
     });
     await Promise.all(applications.map((each) => each.remove()));
-    const sql = connect(await primaryOf(arena), password);
+    const sql = connectAsTenant(await primaryOf(arena), password);
     const recoveries = await Promise.all(
       seen.map(async ({ application, ...rest }) => ({
         ...rest,

@@ -406,13 +406,16 @@ export async function ask(server: RivalServer, statement: string): Promise<unkno
   }
 }
 
-export function connect(server: RivalServer, password: string): postgres.Sql {
+export function connect(
+  server: RivalServer,
+  password: string,
+  login = { username: BENCH_USER, database: BENCH_USER },
+): postgres.Sql {
   return postgres({
     host: server.host,
     port: server.port,
-    username: BENCH_USER,
+    ...login,
     password,
-    database: BENCH_USER,
     max: 1,
     // Clients on other hosts need it.
     ssl: "prefer",

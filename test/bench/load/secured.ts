@@ -2,6 +2,7 @@
 import { chmodSync, chownSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
+import { TENANT } from "../applications/tenant.ts";
 import { BENCH_USER } from "../failover/writers.ts";
 import { output } from "../program.ts";
 
@@ -9,7 +10,7 @@ import { output } from "../program.ts";
 const RULES = [
   "local all all trust",
   "local replication all trust",
-  `hostssl all ${BENCH_USER} 0.0.0.0/0 scram-sha-256`,
+  `hostssl all ${BENCH_USER},${TENANT.user} 0.0.0.0/0 scram-sha-256`,
   "hostssl all all 0.0.0.0/0 trust",
   "hostssl replication all 0.0.0.0/0 trust",
 ];
