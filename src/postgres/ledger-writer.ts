@@ -289,7 +289,6 @@ function connect(options: LedgerOptions, server: LedgerServer): Sql {
     password: options.password,
     database: options.database,
     max: options.writers,
-    // Clients on other hosts need TLS.
     ssl: "prefer",
     connect_timeout: ANSWER_DEADLINE_MS / 1_000,
     backoff: () => 0.01,

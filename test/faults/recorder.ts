@@ -316,7 +316,6 @@ export function connect({ host, port }: RecordedServer, login: Login, withinSeco
     port,
     ...login,
     max: 1,
-    // Clients on other hosts need it.
     ssl: "prefer",
     connect_timeout: withinSeconds,
     backoff: () => 0.01,

@@ -417,7 +417,6 @@ export function connect(
     ...login,
     password,
     max: 1,
-    // Clients on other hosts need it.
     ssl: "prefer",
     connect_timeout: 1,
     backoff: () => 0.01,

@@ -31,7 +31,6 @@ export class HeldSession {
    */
   constructor(port: number, statement: string) {
     this.#statement = statement;
-    // Clients on other hosts need TLS.
     const place = { host: "127.0.0.1", port, ssl: "prefer" as const };
     this.#sql = postgres({ ...place, ...LOGIN, max: 1, onnotice: () => undefined });
     this.#ended = this.#use();
