@@ -50,7 +50,7 @@ export async function runInitdb(run: InitdbRun): Promise<Result<void, ProgramFai
     ],
     ...run.program,
   });
-  const result = initdbResult.ok ? await lowerControlFileLimits(run, workDirectory) : initdbResult;
+  const result = initdbResult.ok ? await prepareNewData(run, workDirectory) : initdbResult;
   if (!result.ok) {
     if (run.walDirectory !== null) rmSync(run.walDirectory, { recursive: true, force: true });
     rmSync(workDirectory, { recursive: true, force: true });
@@ -68,17 +68,21 @@ export async function runInitdb(run: InitdbRun): Promise<Result<void, ProgramFai
  * Runs a single-user server with minimal limits, so that the control file records them. The first real start
  * is as a standby, whose limits cannot be lower than those in the control file. Without this run, initdb's
  * own values would be there, and lower values in the spec could not take effect at the first start.
+ *
+ * The same run closes `template1`. Otherwise any role could leave objects there for every later database, or
+ * block `CREATE DATABASE` with a session.
  */
-function lowerControlFileLimits({ binDirectory, program }: InitdbRun, dataDirectory: string) {
+function prepareNewData({ binDirectory, program }: InitdbRun, dataDirectory: string) {
   const limits = [
     "max_connections=4",
     "max_locks_per_transaction=10",
     "max_wal_senders=0",
     "max_worker_processes=0",
   ];
-  const settings = limits.flatMap((each) => ["-c", each]);
+  const settings = [...limits, "exit_on_error=on"].flatMap((each) => ["-c", each]);
   return runProgram({
     command: [join(binDirectory, "postgres"), "--single", "-D", dataDirectory, ...settings, "postgres"],
+    input: "REVOKE CONNECT ON DATABASE template1 FROM PUBLIC\n",
     ...program,
   });
 }

@@ -308,6 +308,10 @@ export const REPLICATION_ROLE_STATEMENTS: readonly string[] = [
   `GRANT pg_monitor, pg_checkpoint TO ${REPLICATION_ROLE}`,
   `DO $$ BEGIN
     EXECUTE format('GRANT CONNECT ON DATABASE %I TO ${REPLICATION_ROLE}', current_database());
+    IF EXISTS (SELECT FROM pg_database
+      WHERE datname = 'template1' AND NOT has_database_privilege('${REPLICATION_ROLE}', oid, 'CONNECT')) THEN
+      GRANT CONNECT ON DATABASE template1 TO ${REPLICATION_ROLE};
+    END IF;
   END $$`,
 ];
 

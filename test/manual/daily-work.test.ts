@@ -196,7 +196,7 @@ describeManual(import.meta.path, {}, (part) => {
     await type(story, "role set readers");
     await type(story, "role set app --login --member-of");
     await type(story, "role password app", { answers: newPassword(PASSWORD) });
-    await type(story, "database set orders");
+    await type(story, "database set orders --owner");
     await onPrimary(story, "SET ROLE app; CREATE TABLE shop.wares AS SELECT 'a=>1'::hstore", "orders");
     await type(story, "database grant orders usage");
     await type(story, "database grant orders select");
@@ -206,8 +206,17 @@ describeManual(import.meta.path, {}, (part) => {
       onPrimary(story, `SELECT has_table_privilege('${role}', 'shop.wares', 'SELECT')`, "orders");
     await run(story, "role set ann --member-of readers");
     expect(await mayRead("ann")).toBe("t");
+    const mayEnter = (role: string) =>
+      onPrimary(story, `SELECT has_database_privilege('${role}', 'orders', 'CONNECT')`);
+    expect(await mayEnter("ann")).toBe("t");
     await type(story, "role set ann --no-inherit");
     expect([await mayRead("ann"), await mayRead("readers")]).toEqual(["f", "t"]);
+    await run(story, "role set exporter --login --member-of pg_monitor");
+    for (const [role, grantee] of [["ann", "ann"], ["exporter", "pg_monitor"]] as const) {
+      expect(await mayEnter(role)).toBe("f");
+      await type(story, `database set orders --grant ${grantee}=connect`);
+      expect(await mayEnter(role)).toBe("t");
+    }
     await type(story, "database grant orders none");
     expect(await mayRead("readers")).toBe("f");
     const rotated = await type(story, "role rotate app --overlap");

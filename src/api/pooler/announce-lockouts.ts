@@ -103,7 +103,10 @@ function mayAffectLogin(before: RoleSpec | null, after: Omit<RoleSpec, "since"> 
 
 /** Returns the part of a database's declaration that decides who has `CONNECT`. */
 function grantsOf(database: Omit<DatabaseSpec, "since"> | null): Pick<DatabaseSpec, "owner" | "privileges"> {
-  const { owner, privileges } = database ?? {};
+  const { owner, privileges: listed, impliedConnect } = database ?? {};
+  const implied =
+    impliedConnect && Object.fromEntries(impliedConnect.map((role) => [role, ["connect" as const]]));
+  const privileges = implied === undefined ? listed : { ...implied, ...listed };
   return { ...(owner === undefined ? {} : { owner }), ...(privileges === undefined ? {} : { privileges }) };
 }
 

@@ -134,7 +134,7 @@ const databaseFields = {
       t.Array(t.Union([t.Literal("connect"), t.Literal("create"), t.Literal("temporary")]), { maxItems: 3 }),
       {
         description:
-          "By role (`public`: every role). Each role gets exactly these privileges, so `[]` revokes them. A role that you leave out keeps what it has",
+          "By role (`public`: every role). Each role gets exactly these privileges, so `[]` revokes them. A role that you leave out keeps what it has, and gets connect with a new grant inside the database. A database that guacamole creates gives `public` no connect, unless you list that",
       },
     ),
   ),
@@ -199,6 +199,12 @@ export const DatabasesSchema = t.Object({
   drift: t.Union([t.Literal("correct"), t.Literal("report")]),
   detail: t.Union([t.String(), t.Null()], { description: "Why the state on the primary is unknown" }),
   databases: t.Array(DatabaseSchema, { maxItems: DECLARATIONS_MAX }),
+  open: t.Optional(
+    t.Union([t.Array(t.String()), t.Null()], {
+      description:
+        "The databases that every role can enter, managed or not, apart from postgres. Null if the primary does not say. Only in the answer to GET",
+    }),
+  ),
   corrected: t.Array(t.Object({ name: t.String(), what: t.String(), at: t.String() }), {
     description: "Manual changes that were reverted since this server became primary",
   }),

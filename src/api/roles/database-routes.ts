@@ -1,5 +1,7 @@
 /** The routes of declared databases. `declared-routes.ts` builds them from the description in this file. */
+import { OPEN_DATABASES } from "../../cluster/roles/calls.ts";
 import type { DatabaseSpec } from "../../cluster/roles/declared.ts";
+import { askPrimary } from "../http/ask-primary.ts";
 import {
   type DatabaseDocument,
   DatabaseRequestSchema,
@@ -27,7 +29,7 @@ const DATABASES: DeclaredKind<"databases", typeof SCHEMAS> = {
   texts: {
     list: [
       "List the managed databases, and whether the primary has applied their settings",
-      "Databases that are not managed are not shown, and never changed.",
+      "Databases that are not managed appear only in `open`, and are never changed.",
     ],
     patchMany: [
       "Change several managed databases at once",
@@ -43,7 +45,7 @@ const DATABASES: DeclaredKind<"databases", typeof SCHEMAS> = {
     ],
     put: [
       "Manage a database, replacing its settings in the spec",
-      "The database is created if it is missing. What is not in the spec stays as it is on the server.",
+      "The database is created if it is missing, and is then closed to other roles. What is not in the spec stays as it is on the server.",
     ],
     patch: [
       "Change a managed database",
@@ -58,6 +60,10 @@ const DATABASES: DeclaredKind<"databases", typeof SCHEMAS> = {
     "The text `true` drops the database with everything in it, once nobody is connected: the spec then lists it as absent",
   specsOf: requestedDatabases,
   describe: describeDatabase,
+  async readMore({ ports, snapshot }) {
+    const answer = await askPrimary(ports, snapshot, OPEN_DATABASES, null);
+    return { open: answer.ok ? answer.value.map(({ name }) => name) : null };
+  },
 };
 
 export const databaseRoutes = declaredRoutes(DATABASES);

@@ -23,7 +23,7 @@ export function describeRoleSpec(
 }
 
 export function describeDatabaseSpec(
-  { since: _, isTrusted: __, isAbsent, ...fields }: DatabaseSpec,
+  { since: _, isTrusted: __, isAbsent, impliedConnect: ___, ...fields }: DatabaseSpec,
   hides: HidingRule,
 ): DatabaseRequest {
   const { settings, subscriptions, ...rest } = fields;

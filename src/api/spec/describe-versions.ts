@@ -47,12 +47,14 @@ export function describeChanges(
 }
 
 /**
- * Checks whether a path leads to a field that guacamole adds itself, to record the generation of a change or
- * whether `admin` made it.
+ * Checks whether a path leads to a field that guacamole adds itself, to record the generation of a change,
+ * whether `admin` made it, or which grants imply `CONNECT`.
  */
-function isBookkeepingPath([section, part, , last]: readonly string[]): boolean {
+function isBookkeepingPath([section, part, , last = ""]: readonly string[]): boolean {
   if (section !== "access" && section !== "declared") return false;
-  return part === "revision" || part === "untrusted" || last === "since" || last === "isTrusted";
+  return (
+    part === "revision" || part === "untrusted" || ["since", "isTrusted", "impliedConnect"].includes(last)
+  );
 }
 
 /** Replaces the member id in the path of a member's parameter with the member's name. */

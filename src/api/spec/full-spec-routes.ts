@@ -14,6 +14,7 @@ import { ApiProblem } from "../http/problem.ts";
 import { orNull } from "../http/schema.ts";
 import { describeTags } from "../members/members-section.ts";
 import { hidingRuleForExport } from "../parameters/hiding-rules.ts";
+import { openDatabaseNotices } from "../roles/describe-database-access.ts";
 import { describeSpec, SpecBodySchema } from "./spec-body.ts";
 
 const stringList = (description: string) => t.Array(t.String(), { description });
@@ -82,7 +83,10 @@ export const fullSpecRoutes = [
         },
         link: describeLink(state),
         source: describeSource(state),
-        notices: [...exportNoticesOf(state, origin?.isWhole ?? true)],
+        notices: [
+          ...exportNoticesOf(state, origin?.isWhole ?? true),
+          ...(await openDatabaseNotices(ports, snapshot)),
+        ],
       };
     },
   }),

@@ -1,5 +1,9 @@
 import { Command } from "@commander-js/extra-typings";
-import type { DatabaseDocument, DatabaseRequest } from "../../api/roles/database-documents.ts";
+import type {
+  DatabaseDocument,
+  DatabaseRequest,
+  DatabasesDocument,
+} from "../../api/roles/database-documents.ts";
 import { mapValues } from "../../base/records.ts";
 import { declaringCommand } from "../client/await-declared.ts";
 import { namesToCheck } from "../client/check-names.ts";
@@ -34,6 +38,7 @@ export function databaseCommand(ports: CliPorts) {
     forget: (client, name) => client.delete(DATABASE_PATH, { params: { name } }),
     itemsOf: (document) => document.databases,
     summaryOf,
+    footerOf: renderOpenDatabases,
   });
   return new Command("database")
     .summary("create, change and drop databases, with extensions, schemas and privileges")
@@ -57,7 +62,7 @@ function setCommand() {
   return declaringCommand("set")
     .summary("create or change a database")
     .description(
-      "Creates or changes a database. Only the given options change. Extensions that PostgreSQL does not mark as trusted need a token with the admin scope.",
+      "Creates or changes a database. Only the given options change. A new database admits only its owner, and the roles that you grant privileges to. Extensions that PostgreSQL does not mark as trusted need a token with the admin scope.",
     )
     .argument("<database>", "the database's name")
     .option("--owner <role>", "the owner")
@@ -78,7 +83,7 @@ function setCommand() {
     .option(...YES_TO_UNKNOWN_NAMES)
     .addHelpText(
       "after",
-      "\nExamples:\n  guacamole database set sales --owner sales --extension hstore --schema reports:sales\n  guacamole database set sales --grant public= app=connect,temporary\n  guacamole database set sales --set 'search_path=reports, public'",
+      "\nExamples:\n  guacamole database set sales --owner sales --extension hstore --schema reports:sales\n  guacamole database set sales --grant app=connect\n  guacamole database set sales --set 'search_path=reports, public'",
     );
 }
 
@@ -141,6 +146,13 @@ function requestOf(options: SetOptions): DatabaseRequest {
     >,
     unknown
   >);
+}
+
+function renderOpenDatabases({ open }: DatabasesDocument): string {
+  if (open === null) return "It is not known which databases every role can enter.\n";
+  return open === undefined || open.length === 0
+    ? ""
+    : `Every role can enter: ${withoutControls(open.join(", "))}\n`;
 }
 
 /** Formats the declaration of a database as one line. */

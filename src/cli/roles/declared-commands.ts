@@ -63,6 +63,8 @@ export interface DeclaredCommandConfig<
   readonly summaryOf: (one: One) => string;
   /** Returns further lines for `show`. */
   readonly detailsOf?: (one: One) => string;
+  /** Returns further lines for `list`. */
+  readonly footerOf?: (many: Many) => string;
   readonly afterForget?: (client: Client, name: string) => Promise<void>;
 }
 
@@ -234,6 +236,7 @@ function renderDeclarations<One extends DeclaredItemDocument, Many extends Decla
     items.length === 0
       ? `guacamole manages no ${kind.noun}s.\n`
       : renderTable([kind.noun, "state", "settings", ""], rows),
+    kind.footerOf?.(many) ?? "",
     ...(drift === "report" ? ["Manual changes are reported, and not reverted.\n"] : []),
     ...(detail === null ? [] : [`${withoutControls(detail)}\n`]),
     ...corrected.map(({ name, what, at }) => `${at}: ${name} was changed manually, and reverted: ${what}\n`),

@@ -21,7 +21,7 @@ export function grantCommand(change: SendChange<DatabaseRequest>) {
   const command = clientCommand("grant")
     .summary("set a role's privileges on a schema, or its tables, columns, sequences, functions and types")
     .description(
-      "Grants a role exactly these privileges, and revokes its other privileges on the same objects. Without --named, this covers all such objects in the schema, including those created later (within a minute; immediately with --made-by). What the role was given with --named stays, except that 'none' revokes that too. The role also needs usage on the schema.",
+      "Grants a role exactly these privileges, and revokes its other privileges on the same objects. Without --named, this covers all such objects in the schema, including those created later (within a minute; immediately with --made-by). What the role was given with --named stays, except that 'none' revokes that too. The role also needs usage on the schema. A named role gets connect on the database too, unless 'database set --grant' has set its privileges there.",
     )
     .argument("<database>", "name of the database")
     .argument("<privileges>", "privileges: select,insert, or 'none'")

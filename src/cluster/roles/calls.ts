@@ -2,6 +2,8 @@
 import { hostCall, parseEmptyRequest, parseUnchecked } from "../host-call.ts";
 import { DISCONNECT_WAIT_MS_MAX, type DisconnectResult } from "../pooler/renewal.ts";
 import type { DeclaredComparison, DeclaredReport, ObjectNames } from "./catalog.ts";
+import type { OpenDatabase, OutsidersForecast } from "./database-access.ts";
+import type { DeclaredChanges } from "./declared.ts";
 import type { DroppedSessionOwners } from "./drop-targets.ts";
 
 /** Asks a member whether its server has the declared roles and databases. */
@@ -26,6 +28,22 @@ export const OBJECT_NAMES = hostCall({
   deadlineMs: 3_000,
   request: parseUnchecked<{ readonly database: string | null }>,
   answer: parseUnchecked<ObjectNames>,
+});
+
+/** Asks a member for the databases on its server that every role can enter. */
+export const OPEN_DATABASES = hostCall({
+  method: "open-databases",
+  deadlineMs: 3_000,
+  request: parseEmptyRequest,
+  answer: parseUnchecked<readonly OpenDatabase[]>,
+});
+
+/** Asks the primary's member which login roles cannot enter the databases that these changes create. */
+export const FORESEE_OUTSIDERS = hostCall({
+  method: "foresee-outsiders",
+  deadlineMs: 3_000,
+  request: parseUnchecked<DeclaredChanges>,
+  answer: parseUnchecked<OutsidersForecast>,
 });
 
 /**

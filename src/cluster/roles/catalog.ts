@@ -41,6 +41,13 @@ export interface ObservedCatalog {
 /** Maps each role's name to its privileges on one object. */
 export type ObservedPrivileges = ReadonlyMap<string, ReadonlySet<string>>;
 
+/**
+ * The connection limit that marks a database whose creation is not finished. `CREATE DATABASE` can neither set
+ * privileges nor share a transaction, so it creates the database with this limit, and closed to all connections.
+ * After a crash, the limit tells that database from one that somebody else has created. No declaration can have it.
+ */
+export const UNFINISHED_DATABASE_LIMIT = 2_147_480_561;
+
 export interface ObservedDatabase {
   readonly oid: number;
   readonly owner: string;
@@ -223,7 +230,10 @@ export type DatabaseStatement =
       readonly template?: string;
       readonly encoding?: string;
       readonly locale?: string;
+      /** The roles that get `CONNECT` when the creation is finished. */
+      readonly admitted?: readonly string[];
     }
+  | { readonly kind: "finish-database"; readonly database: string; readonly admitted?: readonly string[] }
   | { readonly kind: "drop-database"; readonly database: string }
   | { readonly kind: "own-database"; readonly database: string; readonly owner: string }
   | { readonly kind: "limit-database"; readonly database: string; readonly connectionLimit: number }

@@ -91,7 +91,10 @@ export interface RoleSpec {
 
 /** The fields that a request can declare. guacamole sets the other fields of a `RoleSpec` itself. */
 export type RoleField = Exclude<keyof RoleSpec, "since" | "isTrusted" | "isAbsent" | "isOnce" | "logins">;
-export type DatabaseField = Exclude<keyof DatabaseSpec, "since" | "isTrusted" | "isAbsent">;
+export type DatabaseField = Exclude<
+  keyof DatabaseSpec,
+  "since" | "isTrusted" | "isAbsent" | "impliedConnect"
+>;
 
 /**
  * One of the roles with which a rotated role's clients log in: the role itself (`self`), or one of its two
@@ -153,6 +156,11 @@ export interface DatabaseSpec {
   readonly schemas?: Readonly<Record<string, SchemaSpec | null>>;
   /** The exact privileges on the database for each listed role. The name `public` stands for every role. */
   readonly privileges?: Readonly<Record<string, readonly DatabasePrivilege[]>>;
+  /**
+   * The roles that get `CONNECT` because of their grants inside the database (`implied-connect.ts`). guacamole
+   * sets this field itself, and does not show it.
+   */
+  readonly impliedConnect?: readonly string[];
   /** The default privileges in all schemas, by the role that creates the objects. */
   readonly defaultPrivileges?: Readonly<Record<string, DefaultGrants>>;
   /**

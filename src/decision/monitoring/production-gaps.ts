@@ -15,6 +15,8 @@ export const PRODUCTION_GAP_CODES = [
   "tls",
   "failure-domains",
   "remote-superuser",
+  "open-database",
+  "databases-unchecked",
 ] as const;
 
 export interface ProductionGap {

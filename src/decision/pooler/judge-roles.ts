@@ -81,12 +81,8 @@ export function roleAccessOf(
   });
 }
 
-/** Returns the database names in `used` on which the role has no `CONNECT` privilege. */
-function databasesWithoutConnect(
-  name: string,
-  { roles, databases }: ObservedCatalog,
-  used: readonly string[],
-): string[] {
+/** Returns the roles whose privileges the named role has, including itself and `public`. */
+export function inheritedRolesOf(name: string, { roles }: ObservedCatalog): ReadonlySet<string> {
   // The loop also visits inherited groups, because iterating a `Set` reaches the entries that are added
   // meanwhile.
   const effectiveRoles = new Set([PUBLIC_ROLE, name]);
@@ -94,6 +90,13 @@ function databasesWithoutConnect(
     const role = roles.get(each);
     if (role?.inherit === true) for (const { role: group } of role.memberOf) effectiveRoles.add(group);
   }
+  return effectiveRoles;
+}
+
+/** Returns the database names in `used` on which the role has no `CONNECT` privilege. */
+function databasesWithoutConnect(name: string, observed: ObservedCatalog, used: readonly string[]): string[] {
+  const { databases } = observed;
+  const effectiveRoles = inheritedRolesOf(name, observed);
   return used.filter((requestedName) => {
     const isReaderName = !databases.has(requestedName) && requestedName.endsWith(READ_SUFFIX);
     const privileges = databases.get(
@@ -133,7 +136,7 @@ function databasesAfterGrants(
  * Returns the catalog after the primary has applied the declarations of the `changed` roles. A declaration
  * that the primary would refuse changes nothing.
  */
-function catalogAfterRoleChanges(
+export function catalogAfterRoleChanges(
   observed: ObservedCatalog,
   declared: DeclaredSpec,
   changed: ReadonlySet<string>,

@@ -1,12 +1,13 @@
 /** Renders the planned changes of roles, databases and their contents as SQL. */
 import { unreachable } from "../../base/assert.ts";
 import { namesInSetting } from "../../cluster/parameters/setting-list.ts";
-import type {
-  CatalogStatement,
-  DatabaseStatement,
-  InDatabaseStatement,
-  LogicalStatement,
-  RoleAttributes,
+import {
+  type CatalogStatement,
+  type DatabaseStatement,
+  type InDatabaseStatement,
+  type LogicalStatement,
+  type RoleAttributes,
+  UNFINISHED_DATABASE_LIMIT,
 } from "../../cluster/roles/catalog.ts";
 import { PUBLIC_ROLE, ROLE_FLAGS, type RoleFlag } from "../../cluster/roles/declared.ts";
 import type { ObjectKind } from "../../cluster/roles/grants.ts";
@@ -65,9 +66,19 @@ function renderDatabase(statement: DatabaseStatement): string {
         ...(template === undefined ? [] : [`TEMPLATE ${quoteSqlIdentifier(template)}`]),
         ...(encoding === undefined ? [] : [`ENCODING ${quoteSqlLiteral(encoding)}`]),
         ...(locale === undefined ? [] : [`LOCALE ${quoteSqlLiteral(locale)}`]),
+        `ALLOW_CONNECTIONS false CONNECTION LIMIT ${UNFINISHED_DATABASE_LIMIT}`,
       ];
       return [`CREATE DATABASE ${database}`, ...clauses].join(" ");
     }
+    case "finish-database":
+      // PostgreSQL runs several statements in one message as one transaction.
+      return [
+        `REVOKE CONNECT ON DATABASE ${database} FROM PUBLIC`,
+        ...(statement.admitted ?? []).map(
+          (role) => `GRANT CONNECT ON DATABASE ${database} TO ${renderGrantee(role)}`,
+        ),
+        `ALTER DATABASE ${database} ALLOW_CONNECTIONS true CONNECTION LIMIT -1`,
+      ].join(";\n");
     case "drop-database":
       return `DROP DATABASE ${database}`;
     case "own-database":

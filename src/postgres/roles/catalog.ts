@@ -22,6 +22,7 @@ import {
   type ObservedCatalog,
   type ObservedDatabaseContents,
 } from "../../cluster/roles/catalog.ts";
+import type { OpenDatabase } from "../../cluster/roles/database-access.ts";
 import type { DatabaseContentsRequest, DatabaseSpec } from "../../cluster/roles/declared.ts";
 import { maskedText } from "../../cluster/spec/secrets.ts";
 import { isServerAnswer } from "../driver.ts";
@@ -61,6 +62,7 @@ import {
 } from "./catalog-query.ts";
 import { renderCatalogStatement } from "./catalog-sql.ts";
 import { changeExtension } from "./change-extension.ts";
+import { OPEN_DATABASES_QUERY } from "./open-databases-query.ts";
 import { SlowStatements } from "./slow-statements.ts";
 
 /**
@@ -192,6 +194,13 @@ export class Catalog {
     return database !== null && shared.database?.includes(database)
       ? this.#inDatabase(database, SESSION_SETTINGS, read)
       : shared;
+  }
+
+  /** Returns the databases that every role can enter. Leaves no session open. Rejects if they cannot be read. */
+  openDatabases(): Promise<readonly OpenDatabase[]> {
+    return this.#inDatabase(this.#options.home().database, SESSION_SETTINGS, async (sql) => [
+      ...(await sql.unsafe<OpenDatabase[]>(OPEN_DATABASES_QUERY)),
+    ]);
   }
 
   /**
@@ -453,7 +462,12 @@ export class Catalog {
       }
       const exclusiveDatabase = exclusiveDatabaseOf(statement);
       if (exclusiveDatabase !== null) await sql.unsafe(TERMINATE_IDLE_POOLED_QUERY, [exclusiveDatabase]);
-      const failure = await failureOf(() => sql.unsafe(renderCatalogStatement(statement)).simple());
+      const failure = await failureOf(async () => {
+        await sql.unsafe(renderCatalogStatement(statement)).simple();
+        // The next plan would finish the database too, but only if it is still declared then.
+        if (statement.kind === "create-database")
+          await sql.unsafe(renderCatalogStatement({ ...statement, kind: "finish-database" })).simple();
+      });
       if (exclusiveDatabase === null || failure?.isPassing !== true) return failure;
       const [worker] = await sql.unsafe<{ name: string }[]>(EXTENSION_WORKERS_QUERY, [exclusiveDatabase]);
       if (worker === undefined) return failure;

@@ -85,6 +85,18 @@ describeLife(
     for (const code of ["tls", "failure-domains", "rehearsed-backup"])
       part(`the command for ${code} removes its line`, (life) => mend(life, code));
 
+    part("the command for an open database closes it, except to the roles that use it", async (life) => {
+      const primary = await life.primary();
+      for (const statement of ["CREATE ROLE reader; CREATE ROLE stranger", "CREATE DATABASE legacy"])
+        expect(await life.sql(primary, statement)).toBe("");
+      await life.sql(primary, "CREATE TABLE notes (); GRANT SELECT ON notes TO reader", "legacy");
+      expect(await life.command("database", "list")).toContain("Every role can enter: legacy\n");
+      await mend(life, "open-database");
+      const entrants = `SELECT rolname FROM pg_roles
+        WHERE rolname IN ('reader', 'stranger') AND has_database_privilege(oid, 'legacy', 'CONNECT')`;
+      expect(await life.sql(primary, entrants)).toBe("reader");
+    });
+
     part("a rule of one's own without TLS has its command, too", async (life) => {
       await life.command("hba", "add", "host", "all", "all", "10.0.0.0/8", "scram-sha-256");
       await mend(life, "tls");

@@ -310,7 +310,7 @@ describeLife(
     });
 
     part("its idle connections keep no database from being copied or dropped", async (life) => {
-      await life.command("database", "set", "brief");
+      await life.command("database", "set", "brief", "--grant", "public=connect");
       await untilListed(life, "brief");
       expect(await attempt(life, { database: "brief" })).toBe("in");
       await life.command("database", "set", "copy", "--template", "brief");

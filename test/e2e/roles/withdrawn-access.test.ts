@@ -96,7 +96,7 @@ for (const installation of postgresMajors())
     beforeAll(async () => {
       life = new ClusterLife(makeCluster(1, installation));
       await life.bringUp();
-      await life.command("database", "set", "shop");
+      await life.command("database", "set", "shop", "--grant", "public=connect");
     });
     afterAll(() => life?.remove());
 

@@ -1,5 +1,6 @@
 /** Declared databases, and what is in them, on real PostgreSQL. */
 import { beforeAll, expect, test } from "bun:test";
+import { mapValues } from "../../../src/base/records.ts";
 import type { CatalogFailure } from "../../../src/cluster/roles/catalog.ts";
 import {
   changedDeclaration,
@@ -10,6 +11,7 @@ import {
 import type { CatalogPlan } from "../../../src/decision/roles/catalog-step.ts";
 import { planCatalog } from "../../../src/decision/roles/plan-catalog.ts";
 import { Catalog } from "../../../src/postgres/roles/catalog.ts";
+import { renderCatalogStatement } from "../../../src/postgres/roles/catalog-sql.ts";
 import { describePrimary } from "../../support/postgres/one-primary.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { until } from "../../support/until.ts";
@@ -68,6 +70,53 @@ describePrimary((primary) => {
     expect(primary.sqlIn("orders", "SELECT has_schema_privilege('app', 'reports', 'usage')")).toBe("t");
     expect(primary.sqlIn("orders", "SELECT has_schema_privilege('app', 'public', 'usage')")).toBe("f");
     expect(primary.sqlIn("orders", "SHOW search_path")).toBe("reports, public");
+  });
+
+  const entrants = (database: string) =>
+    primary.server.sql(`SELECT string_agg(name, ' ' ORDER BY name) FROM unnest('{app,sales,public}'::text[]) AS name
+      WHERE has_database_privilege(name, '${database}', 'connect')`);
+
+  test("closes a database that it creates, unless the declaration opens it, and never one that existed", async () => {
+    primary.server.sql("CREATE DATABASE existing");
+    const databases = {
+      closed: { owner: "sales" },
+      granted: { schemas: { public: { privileges: { app: ["usage"], public: ["usage"] } } } },
+      listed: { privileges: { app: [] }, schemas: { public: { privileges: { app: ["usage"] } } } },
+      opened: { privileges: { public: ["connect"] } },
+      existing: { owner: "sales" },
+    } satisfies Wishes;
+    await converge(databases);
+    const everybody = "app public sales";
+    expect(Object.keys(databases).map(entrants)).toEqual(["sales", "app", "", everybody, everybody]);
+    await converge(mapValues(databases, () => ({ isAbsent: true as const })));
+  });
+
+  test("admits nobody to a database whose creation was interrupted, and finishes it", async () => {
+    const databases = { half: { owner: "sales", connectionLimit: 3 } };
+    const [creation] = (await planned(databases)).steps.map(({ statement }) => statement);
+    if (creation?.kind !== "create-database") throw new Error("the plan does not begin with the creation");
+    primary.server.sql(renderCatalogStatement(creation));
+    expect(() => primary.sqlIn("half", "SELECT")).toThrow("not currently accepting connections");
+    await converge(databases);
+    expect(entrants("half")).toBe("sales");
+    expect(primary.sqlIn("half", "SELECT datconnlimit FROM pg_database WHERE datname = 'half'")).toBe("3");
+    await converge({ half: { isAbsent: true } });
+  });
+
+  test("finds the open databases with the roles that use them, and admits implied roles once one is closed", async () => {
+    primary.server.sql("CREATE DATABASE legacy");
+    primary.server.sql("GRANT CREATE ON DATABASE legacy TO app");
+    primary.sqlIn("legacy", "CREATE TABLE notes (); GRANT SELECT ON notes TO app");
+    const open = async () => (await primary.catalog.openDatabases()).filter(({ name }) => name === "legacy");
+    const privileges = [
+      { role: "public", has: ["connect", "temporary"] },
+      { role: "app", has: ["create"] },
+    ];
+    expect(await open()).toEqual([{ name: "legacy", privileges }]);
+    expect((await planned({ legacy: { impliedConnect: ["sales"] } })).steps).toEqual([]);
+    await converge({ legacy: { impliedConnect: ["sales"], privileges: { public: ["temporary"] } } });
+    expect([entrants("legacy"), await open()]).toEqual(["sales", []]);
+    await converge({ legacy: { isAbsent: true } });
   });
 
   test("installs an extension where a person would: on the database's own search path", async () => {

@@ -7,6 +7,7 @@ import { whyNoHaproxy } from "../status/haproxy.ts";
 import { APP } from "./application.ts";
 import { DefaultCluster } from "./default-cluster.ts";
 import type { Route } from "./deployment.ts";
+import { closedDatabaseLaws } from "./laws/closed-database.ts";
 import { isolatedPrimaryLaws } from "./laws/isolated-primary.ts";
 import { isolatedStandbyLaws } from "./laws/isolated-standby.ts";
 import type { Laws } from "./laws/law.ts";
@@ -20,6 +21,7 @@ import { undoLaws } from "./laws/undo.ts";
 const LAWS: readonly Laws[] = [
   printedStringLaws,
   pooledSessionLaws,
+  closedDatabaseLaws,
   requiredTlsLaws,
   isolatedStandbyLaws,
   isolatedPrimaryLaws,

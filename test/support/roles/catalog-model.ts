@@ -135,10 +135,8 @@ function inDatabase(observed: ObservedCatalog, statement: OfDatabase): ObservedC
     if (present !== undefined) throw new Error("it exists");
     const { owner = "postgres", encoding = "UTF8", locale = "C.UTF-8" } = statement;
     const inside: ObservedDatabaseContents = { ...NOTHING_INSIDE, available: AVAILABLE };
-    return {
-      ...observed,
-      databases: databases.set(name, { ...NEW_DATABASE, oid: ++lastOid, owner, encoding, locale, inside }),
-    };
+    databases.set(name, { ...NEW_DATABASE, oid: ++lastOid, owner, encoding, locale, inside });
+    return inDatabase({ ...observed, databases }, { ...statement, kind: "finish-database" });
   }
   if (present === undefined) throw new Error(`there is no database ${name}`);
   if (statement.kind === "drop-database") {
@@ -166,6 +164,17 @@ function outside(
   >,
 ): Partial<ObservedDatabase> {
   switch (statement.kind) {
+    case "finish-database": {
+      const changes = [
+        { kind: "revoke", role: "public" },
+        ...(statement.admitted ?? []).map((role) => ({ kind: "grant", role })),
+      ];
+      const privileges = changes.reduce(
+        (before, change) => privilegesAfter(before, { ...change, privileges: ["connect"] }),
+        present.privileges,
+      );
+      return { connectionLimit: -1, privileges };
+    }
     case "own-database":
       return { owner: statement.owner };
     case "limit-database":

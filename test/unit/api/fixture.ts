@@ -288,6 +288,8 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
       "read-origin": () => ok({ encoding: "UTF8", locale: "C.UTF-8", isWhole: true, walSegmentMb: 16 }),
       "code-authors": () => ok([]),
       "judge-roles": () => ok([]),
+      "open-databases": () => ok([]),
+      "foresee-outsiders": () => ok({ first: [], more: 0 }),
       "server-users": () => ok({ sessions: 0, slots: [] }),
       "unlogged-tables": () => ok({ count: 0, filled: 0, first: [], unreadDatabases: 0 }),
       "before-switchover": (_primaryId, { to }) => ok(to === "m3" ? "the batch run is not over" : null),

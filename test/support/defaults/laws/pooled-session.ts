@@ -9,7 +9,7 @@ const CHANGE_STATE = "CREATE TEMPORARY TABLE basket (); SET search_path = acme; 
 const TRY_LOCK = "SELECT pg_try_advisory_lock(1)";
 const UNCHANGED = `${APP.user}|public|f`;
 
-async function untilPoolerServes(cluster: DefaultCluster): Promise<string> {
+export async function untilPoolerServes(cluster: DefaultCluster): Promise<string> {
   let dsn = "";
   await cluster.story.until("a pooler serves the application", async () => {
     dsn = await cluster.dsn("--pooler");

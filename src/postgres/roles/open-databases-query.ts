@@ -1,0 +1,18 @@
+/**
+ * Returns the databases that every role can enter, as rows of the type `OpenDatabase`. `postgres` is left out,
+ * because it is meant to be open. `pg_shdepend` shows who uses a database without a connection to it.
+ */
+export const OPEN_DATABASES_QUERY = `
+  WITH granted AS (
+    SELECT pg_database.oid AS database, grantee, array_agg(DISTINCT lower(privilege_type)) AS has
+    FROM pg_database, aclexplode(coalesce(datacl, acldefault('d', datdba))) GROUP BY 1, 2),
+  users AS (
+    SELECT dbid AS database, json_agg(json_build_object('role', rolname, 'has', coalesce(has, '{}')) ORDER BY rolname) AS roles
+    FROM (SELECT DISTINCT dbid, refobjid FROM pg_shdepend WHERE refclassid = 'pg_authid'::regclass) AS used
+      JOIN pg_roles ON pg_roles.oid = refobjid
+      LEFT JOIN granted ON database = dbid AND grantee = refobjid
+    WHERE NOT rolsuper AND rolname !~ '^guacamole_' AND NOT 'connect' = ANY (coalesce(has, '{}')) GROUP BY 1)
+  SELECT datname AS name,
+    jsonb_build_array(jsonb_build_object('role', 'public', 'has', has)) || coalesce(roles::jsonb, '[]') AS privileges
+  FROM pg_database JOIN granted ON granted.database = oid AND grantee = 0 LEFT JOIN users USING (database)
+  WHERE 'connect' = ANY (has) AND datallowconn AND datconnlimit <> -2 AND datname <> 'postgres' ORDER BY datname`;
