@@ -130,7 +130,10 @@ const withoutOneTimeDrops = memoized((roles: Readonly<Record<string, RoleSpec>>)
   Object.fromEntries(Object.entries(roles).filter(([, { isOnce }]) => isOnce !== true)),
 );
 const withoutRevision = memoized(({ revision: _, ...access }: AccessSpec) => access);
-const withoutSince = memoized(({ since: _, ...item }: { readonly since: number }) => item);
+/** A site of the previous release would export `impliedConnect`, whose privileges reach it in the WAL anyway. */
+const withoutSince = memoized(
+  ({ since: _, impliedConnect: __, ...item }: Pick<DatabaseSpec, "since" | "impliedConnect">) => item,
+);
 const itemsWithoutSince = memoized((items: Readonly<Record<string, { readonly since: number }>>) =>
   Object.fromEntries(Object.entries(items).map(([name, item]) => [name, withoutSince(item)])),
 );

@@ -96,7 +96,7 @@ describePrimary((primary) => {
     const [creation] = (await planned(databases)).steps.map(({ statement }) => statement);
     if (creation?.kind !== "create-database") throw new Error("the plan does not begin with the creation");
     primary.server.sql(renderCatalogStatement(creation));
-    expect(() => primary.sqlIn("half", "SELECT")).toThrow("not currently accepting connections");
+    expect(primary.sqlIn("half", "SELECT")).toContain("not currently accepting connections");
     await converge(databases);
     expect(entrants("half")).toBe("sales");
     expect(primary.sqlIn("half", "SELECT datconnlimit FROM pg_database WHERE datname = 'half'")).toBe("3");

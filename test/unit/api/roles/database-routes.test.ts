@@ -40,6 +40,7 @@ describe("a database", () => {
       extensions: { hstore: null, citext: {} },
       schemas: { reports: { owner: "sales", privileges: { app: ["usage"], boss: ["create"] } } },
       privileges: { public: [] },
+      impliedConnect: ["app", "boss"],
       settings: { jit: "off" },
     });
     const problem = {
@@ -96,6 +97,7 @@ describe("a database", () => {
       defaultPrivileges: { owner: { functions: { public: [] } } },
     });
     expect(wishOf(fake, "orders")).toEqual({
+      impliedConnect: ["app"],
       since: 3,
       isTrusted: true,
       schemas: {
