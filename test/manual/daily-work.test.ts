@@ -212,7 +212,10 @@ describeManual(import.meta.path, {}, (part) => {
     await type(story, "role set ann --no-inherit");
     expect([await mayRead("ann"), await mayRead("readers")]).toEqual(["f", "t"]);
     await run(story, "role set exporter --login --member-of pg_monitor");
-    for (const [role, grantee] of [["ann", "ann"], ["exporter", "pg_monitor"]] as const) {
+    for (const [role, grantee] of [
+      ["ann", "ann"],
+      ["exporter", "pg_monitor"],
+    ] as const) {
       expect(await mayEnter(role)).toBe("f");
       await type(story, `database set orders --grant ${grantee}=connect`);
       expect(await mayEnter(role)).toBe("t");

@@ -29,7 +29,10 @@ const VALUES = {
   spreading: { nodes: "preferred" },
   postgres: { resources: { requests: { cpu: "150m" } } },
   spec: {
-    declared: { roles: { ledger: role, brief: role }, databases: { ledger: { owner: "ledger", privileges: { brief: ["connect"] } } } },
+    declared: {
+      roles: { ledger: role, brief: role },
+      databases: { ledger: { owner: "ledger", privileges: { brief: ["connect"] } } },
+    },
     pooler: { roles: { brief: { mode: "transaction" } } },
   },
 };

@@ -7,11 +7,14 @@ import type { ProductionGap } from "../../decision/monitoring/production-gaps.ts
 import type { ApiPorts } from "../http/ports.ts";
 import { askUndeclaredOpenDatabases } from "../roles/describe-database-access.ts";
 
-export async function readOpenDatabaseGaps(ports: ApiPorts, snapshot: ClusterSnapshot): Promise<readonly ProductionGap[]> {
+export async function readOpenDatabaseGaps(
+  ports: ApiPorts,
+  snapshot: ClusterSnapshot,
+): Promise<readonly ProductionGap[]> {
   const { initialization, following, isDrill } = snapshot.state;
   // Only the site that takes writes can close a database, and a drill cluster is discarded afterwards.
   if (initialization === null || following != null || isDrill === true) return [];
-  const open = await askUndeclaredOpenDatabases(ports, snapshot);
+  const open = await askUndeclaredOpenDatabases(ports, snapshot, { withUsers: true });
   if (!open.ok) {
     const text = `It is not known which databases every role can enter, because ${open.error}.`;
     return [{ code: "databases-unchecked", text, command: "guacamole doctor", note: null }];

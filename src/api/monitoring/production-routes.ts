@@ -3,8 +3,8 @@ import { statusOf } from "../../decision/cluster-snapshot.ts";
 import { PRODUCTION_GAP_CODES, productionGaps } from "../../decision/monitoring/production-gaps.ts";
 import { read } from "../http/endpoint.ts";
 import { orNull } from "../http/schema.ts";
-import { readSuperuserGaps } from "./superuser-gaps.ts";
 import { readOpenDatabaseGaps } from "./open-database-gaps.ts";
+import { readSuperuserGaps } from "./superuser-gaps.ts";
 
 const ProductionSchema = t.Object({
   lacks: t.Array(
@@ -27,7 +27,11 @@ export const productionRoutes = [
     async show({ ports, snapshot }) {
       const statuses = snapshot.state.members.flatMap(({ id }) => statusOf(snapshot, id) ?? []);
       return {
-        lacks: [...productionGaps(snapshot.state, statuses), ...(await readSuperuserGaps(ports, snapshot)), ...(await readOpenDatabaseGaps(ports, snapshot))],
+        lacks: [
+          ...productionGaps(snapshot.state, statuses),
+          ...(await readSuperuserGaps(ports, snapshot)),
+          ...(await readOpenDatabaseGaps(ports, snapshot)),
+        ],
       };
     },
   }),

@@ -61,7 +61,7 @@ const DATABASES: DeclaredKind<"databases", typeof SCHEMAS> = {
   specsOf: requestedDatabases,
   describe: describeDatabase,
   async readMore({ ports, snapshot }) {
-    const answer = await askPrimary(ports, snapshot, OPEN_DATABASES, null);
+    const answer = await askPrimary(ports, snapshot, OPEN_DATABASES, { withUsers: false });
     return { open: answer.ok ? answer.value.map(({ name }) => name) : null };
   },
 };

@@ -60,8 +60,9 @@ export async function outsiderNotices(
 export async function askUndeclaredOpenDatabases(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
+  request: { readonly withUsers: boolean },
 ): Promise<Result<readonly OpenDatabase[], string>> {
-  const answer = await askPrimary(ports, snapshot, OPEN_DATABASES, null);
+  const answer = await askPrimary(ports, snapshot, OPEN_DATABASES, request);
   if (!answer.ok) return answer;
   const isChosen = ({ name }: OpenDatabase) =>
     databaseSpecOf(snapshot.state.spec.declared, name)?.privileges?.[PUBLIC_ROLE]?.includes("connect");
@@ -75,7 +76,7 @@ export async function openDatabaseNotices(
 ): Promise<readonly string[]> {
   const { spec, initialization } = snapshot.state;
   if (spec.declared?.databases === undefined || initialization === null) return [];
-  const answer = await askUndeclaredOpenDatabases(ports, snapshot);
+  const answer = await askUndeclaredOpenDatabases(ports, snapshot, { withUsers: false });
   const consequence =
     "A new cluster creates a database closed, unless you add 'privileges: {public: [connect, temporary]}' to it.";
   if (!answer.ok)

@@ -34,7 +34,7 @@ export const OBJECT_NAMES = hostCall({
 export const OPEN_DATABASES = hostCall({
   method: "open-databases",
   deadlineMs: 3_000,
-  request: parseEmptyRequest,
+  request: parseUnchecked<{ readonly withUsers: boolean }>,
   answer: parseUnchecked<readonly OpenDatabase[]>,
 });
 

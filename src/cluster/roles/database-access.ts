@@ -3,7 +3,10 @@
 /** A database on which `PUBLIC` has `CONNECT`. */
 export interface OpenDatabase {
   readonly name: string;
-  /** The privileges of `PUBLIC`, and of each ordinary role that has objects or privileges in the database but no `CONNECT` of its own. */
+  /**
+   * The privileges of `PUBLIC`. If the request has `withUsers`, also those of each ordinary role that has objects or
+   * privileges in the database, but no `CONNECT` of its own.
+   */
   readonly privileges: readonly { readonly role: string; readonly has: readonly string[] }[];
 }
 

@@ -197,9 +197,9 @@ export class Catalog {
   }
 
   /** Returns the databases that every role can enter. Leaves no session open. Rejects if they cannot be read. */
-  openDatabases(): Promise<readonly OpenDatabase[]> {
+  openDatabases(withUsers: boolean): Promise<readonly OpenDatabase[]> {
     return this.#inDatabase(this.#options.home().database, SESSION_SETTINGS, async (sql) => [
-      ...(await sql.unsafe<OpenDatabase[]>(OPEN_DATABASES_QUERY)),
+      ...(await sql.unsafe<OpenDatabase[]>(OPEN_DATABASES_QUERY, [withUsers])),
     ]);
   }
 

@@ -1,6 +1,7 @@
 /**
  * Returns the databases that every role can enter, as rows of the type `OpenDatabase`. `postgres` is left out,
- * because it is meant to be open. `pg_shdepend` shows who uses a database without a connection to it.
+ * because it is meant to be open. `pg_shdepend` shows who uses a database without a connection to it. That catalog
+ * can be large, so it is read only if the parameter is true.
  */
 export const OPEN_DATABASES_QUERY = `
   WITH granted AS (
@@ -8,7 +9,7 @@ export const OPEN_DATABASES_QUERY = `
     FROM pg_database, aclexplode(coalesce(datacl, acldefault('d', datdba))) GROUP BY 1, 2),
   users AS (
     SELECT dbid AS database, json_agg(json_build_object('role', rolname, 'has', coalesce(has, '{}')) ORDER BY rolname) AS roles
-    FROM (SELECT DISTINCT dbid, refobjid FROM pg_shdepend WHERE refclassid = 'pg_authid'::regclass) AS used
+    FROM (SELECT DISTINCT dbid, refobjid FROM pg_shdepend WHERE $1::boolean AND refclassid = 'pg_authid'::regclass) AS used
       JOIN pg_roles ON pg_roles.oid = refobjid
       LEFT JOIN granted ON database = dbid AND grantee = refobjid
     WHERE NOT rolsuper AND rolname !~ '^guacamole_' AND NOT 'connect' = ANY (coalesce(has, '{}')) GROUP BY 1)

@@ -153,7 +153,9 @@ describeLife(
       await life.untilWhole();
       await life.command("database", "set", "sales");
       const reader = "create role reader login replication password 'secret' in role pg_read_all_data";
-      expect(await sqlIn(life, "sales", `${SCHEMA}; ${reader}; grant connect on database sales to reader`)).toBe("");
+      expect(
+        await sqlIn(life, "sales", `${SCHEMA}; ${reader}; grant connect on database sales to reader`),
+      ).toBe("");
       await write(life);
       await publish(life);
       const caFile = join(life.cluster.root, "publisher.crt");

@@ -40,7 +40,10 @@ describe("a grant inside a database", () => {
   test("leaves no trace of that in any document, so that the same file changes nothing", async () => {
     const fake = living();
     const file = withGrants({ ann: ["usage"] });
-    const documents: unknown[] = [await apply(fake, file), mirrorOf(defined(fake.state, "there is a cluster"))];
+    const documents: unknown[] = [
+      await apply(fake, file),
+      mirrorOf(defined(fake.state, "there is a cluster")),
+    ];
     for (const path of ["spec", "spec/full", "spec/history", "spec/blame", "access/databases"])
       documents.push(await get(fake, `/v1/${path}`));
     expect(impliedIn(fake)).toEqual(["ann"]);
@@ -64,7 +67,11 @@ test("a dry run names the login roles that stay outside of a new database", asyn
     databases: new Map([["existing", NEW_DATABASE]]),
   };
   fake.hosts["foresee-outsiders"] = (_id, changes) => ok(foreseeOutsiders(observed, undefined, changes));
-  const roles = { app: { login: true }, ann: { login: true, memberOf: { readers: "member" } }, cron: { login: true } };
+  const roles = {
+    app: { login: true },
+    ann: { login: true, memberOf: { readers: "member" } },
+    cron: { login: true },
+  };
   const databases = {
     ...withGrants({ readers: ["usage"] }, { owner: "app" }).databases,
     existing: {},

@@ -40,7 +40,7 @@ describe("a database", () => {
       extensions: { hstore: null, citext: {} },
       schemas: { reports: { owner: "sales", privileges: { app: ["usage"], boss: ["create"] } } },
       privileges: { public: [] },
-      impliedConnect: ["app", "boss"],
+      impliedConnect: ["app", "boss", "sales"],
       settings: { jit: "off" },
     });
     const problem = {
@@ -113,7 +113,7 @@ describe("a database", () => {
     const again = await request(fake, "PUT", "/v1/spec", { declared: spec.declared });
     expect(await read<SpecAppliedDocument>(again)).toMatchObject({ changes: [] });
     await request(fake, "PUT", "/v1/spec", { declared: { databases: { orders: { schemas: { shop } } } } });
-    expect(wishOf(fake, "orders")).toEqual({ since: 4, isTrusted: true, schemas: { shop } } as never);
+    expect(wishOf(fake, "orders")).toEqual({ since: 4, isTrusted: true, impliedConnect: ["app"], schemas: { shop } } as never);
   });
 
   test("can be declared together with many others; declared roles stay", async () => {

@@ -51,6 +51,7 @@ test("guacamole database: set, show, list, drop, forget", async () => {
     extensions: { hstore: { schema: "public" }, citext: {}, old: null, older: null },
     schemas: { reports: { owner: "sales" }, plain: {}, gone: null },
     privileges: { public: [], app: ["connect", "temporary"] },
+    impliedConnect: ["sales"],
     settings: { search_path: "reports, public", jit: null },
   });
   expect((await guacamole(["database", "show", "orders"])).out).toContain(
