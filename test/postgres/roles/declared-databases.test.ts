@@ -107,7 +107,8 @@ describePrimary((primary) => {
     primary.server.sql("CREATE DATABASE legacy");
     primary.server.sql("GRANT CREATE ON DATABASE legacy TO app");
     primary.sqlIn("legacy", "CREATE TABLE notes (); GRANT SELECT ON notes TO app");
-    const open = async () => (await primary.catalog.openDatabases(true)).filter(({ name }) => name === "legacy");
+    const open = async () =>
+      (await primary.catalog.openDatabases(true)).filter(({ name }) => name === "legacy");
     const privileges = [
       { role: "public", has: ["connect", "temporary"] },
       { role: "app", has: ["create"] },

@@ -97,7 +97,9 @@ test("the list, doctor and the full export name the open databases, or say that 
     commands: (await get<{ lacks: ProductionGap[] }>(fake, "/v1/production")).lacks
       .filter(({ code }) => code.includes("database"))
       .map(({ command }) => command),
-    notices: (await get<FullSpecDocument>(fake, "/v1/spec/full")).notices,
+    notices: (await get<FullSpecDocument>(fake, "/v1/spec/full")).notices.filter((each) =>
+      each.includes("database"),
+    ),
   });
   expect(await answers()).toEqual({
     open: ["by hand", "chosen", "managed"],

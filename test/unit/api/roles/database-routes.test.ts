@@ -113,7 +113,12 @@ describe("a database", () => {
     const again = await request(fake, "PUT", "/v1/spec", { declared: spec.declared });
     expect(await read<SpecAppliedDocument>(again)).toMatchObject({ changes: [] });
     await request(fake, "PUT", "/v1/spec", { declared: { databases: { orders: { schemas: { shop } } } } });
-    expect(wishOf(fake, "orders")).toEqual({ since: 4, isTrusted: true, impliedConnect: ["app"], schemas: { shop } } as never);
+    expect(wishOf(fake, "orders")).toEqual({
+      since: 4,
+      isTrusted: true,
+      impliedConnect: ["app"],
+      schemas: { shop },
+    } as never);
   });
 
   test("can be declared together with many others; declared roles stay", async () => {
