@@ -70,7 +70,8 @@ test("revoking a token names what stems from it, and its break-glass access keep
     "network",
   );
   const { id } = (await granted.json()) as { id: string };
-  expect(await member.guacamole(["token", "revoke", "bob"])).toMatchObject({ code: 0, err: "" });
+  const notice = "An unused join token has ended too. 'guacamole member add' creates another.\n";
+  expect(await member.guacamole(["token", "revoke", "bob"])).toMatchObject({ code: 0, err: notice });
   const { code, err } = await member.guacamole(["token", "revoke", "ann"]);
   expect(code).toBe(0);
   expect(err).toContain(": spare, nested.");
