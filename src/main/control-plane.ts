@@ -24,6 +24,7 @@ import type { LogIndex, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { err, ok } from "../base/result.ts";
 import { backupToolInUse } from "../cluster/backup/archive-setting.ts";
+import type { BackupTool } from "../cluster/backup/backup-tool.ts";
 import { PREPARE_WAL } from "../cluster/backup/calls.ts";
 import { BEFORE_SWITCHOVER } from "../cluster/failover/calls.ts";
 import { idleCheckIntervalMsOf } from "../cluster/failover/timeouts.ts";
@@ -129,7 +130,8 @@ export async function startControlPlane(
   setKnownAddresses(readAddresses(options.config.dataDir, options.log));
   const consensus = await openConsensus(options, dependencies);
   try {
-    const config = consensus.state.isDrill === true ? drillConfigOf(options.config) : options.config;
+    const { isDrill, ownStorage = null } = consensus.state;
+    const config = isDrill === true ? drillConfigOf(options.config, ownStorage) : options.config;
     return await startLoops({ ...options, config }, dependencies, consensus, host);
   } catch (error) {
     host?.supervisor.close();
@@ -139,12 +141,13 @@ export async function startControlPlane(
 }
 
 /**
- * Returns the configuration without hooks, notifications and backup tool, for a host of a disaster recovery
- * drill. Such a host's configuration file is often copied from a production host, whose hooks move addresses,
- * whose notifications wake people, and whose backup tool writes to the real storage.
+ * Returns the configuration of a drill's host: without hooks and notifications, and with the drill's own
+ * storage in place of the backup tool. Such a host's configuration file is often copied from a production
+ * host, whose hooks move addresses, whose notifications wake people, and whose backup tool writes to the real
+ * storage.
  */
-function drillConfigOf({ postgres, ...config }: MemberConfig): MemberConfig {
-  return { ...config, hooks: null, notify: null, postgres: postgres && { ...postgres, backupTool: null } };
+function drillConfigOf({ postgres, ...config }: MemberConfig, backupTool: BackupTool | null): MemberConfig {
+  return { ...config, hooks: null, notify: null, postgres: postgres && { ...postgres, backupTool } };
 }
 
 /** Creates and starts all loops. No loop is started until the last step that can fail has succeeded. */

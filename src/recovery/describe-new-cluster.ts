@@ -8,6 +8,7 @@ import { certificateFingerprint } from "../api/http/credential.ts";
 import { toInstant } from "../api/http/instant.ts";
 import { formatLsn } from "../base/lsn.ts";
 import { PREVIOUS_RELEASE } from "../base/previous-release.ts";
+import { type BackupTool, describeStanzaLocation } from "../cluster/backup/backup-tool.ts";
 import type { RestoreReport, StandaloneRecoveryResult } from "../cluster/backup/restore.ts";
 import { isUnconfirmed } from "../cluster/monitoring/apply-unconfirmed.ts";
 import { restoreCommandOf } from "../cluster/parameters/parameters.ts";
@@ -44,6 +45,8 @@ export function describeNewCluster(
   usedCommand: string,
 ): NewClusterDocument {
   const { removed = [], spec, isDrill } = state;
+  // A copy that is recovered from its own backups is a real recovery, which has a former cluster.
+  const isNewCopy = isDrill === true && state.formerClusters === undefined;
   const stateAt = toInstant(stateAtMs);
   const rotatingRoles = Object.entries(spec.declared?.roles ?? {}).filter(
     ([, role]) => Date.parse(role.logins?.previous.until ?? "") > (state.epochFloor ?? 0),
@@ -60,7 +63,9 @@ export function describeNewCluster(
         ]
       : []),
     ...forks.map((divergedTimeline) => `Not replayed: ${divergedTimeline}.`),
-    `The spec, API tokens and CA are as of ${stateAt}. Repeat any later changes: a token or certificate that was revoked since is valid again.`,
+    isNewCopy
+      ? `The spec is as of ${stateAt}. The copy has its own name, CA and internal passwords, and no API token or identity provider. 'guacamole token create' makes a token.`
+      : `The spec, API tokens and CA are as of ${stateAt}. Repeat any later changes: a token or certificate that was revoked since is valid again.`,
     ...(tokens === ""
       ? []
       : [
@@ -76,7 +81,7 @@ export function describeNewCluster(
       : [
           `A password rotation was in progress at the backup. When its overlap ends, the older login is locked, even if it was rotated again after the backup. Check with 'guacamole role overlap ROLE': ${rotatingRoles.map(([role]) => role).join(", ")}.`,
         ]),
-    ...(isDrill === true ? notesOfDrill(newWal) : notesOfRealRecovery(state, usedCommand, newWal)),
+    ...(isNewCopy ? notesOfCopy(state, newWal) : notesOfRealRecovery(state, usedCommand, newWal)),
   ];
   return {
     cluster: state.name,
@@ -95,16 +100,30 @@ export function describeNewCluster(
   };
 }
 
-function notesOfDrill(newWal: string | undefined): readonly string[] {
+function notesOfCopy({ ownStorage }: ClusterState, newWal: string | undefined): readonly string[] {
   return [
     ...(newWal === undefined
       ? []
       : [
           `The archive has ${newWal} by now, which is normal while the original cluster is running. The drill does not have that WAL.`,
         ]),
-    "This cluster is a drill, and cannot become the live cluster. It archives nothing, makes and removes no backups, runs no hooks and no subscriptions, and sends no notifications.",
-    "Do not drop a subscription with SQL: that drops its slot at the publisher. Jobs inside the database, such as those of pg_cron, do run.",
+    "The copy cannot replace the original. It runs no hooks and no subscriptions, and sends no notifications.",
+    describeOwnStorage(ownStorage),
+    "These can still open the original, or act on it:",
+    "- The recovery key, which decrypts the original's CA in its backups. Remove the key file from this host.",
+    "- This host's credentials for the original's backup storage, and other secrets in files from the original's hosts, such as guacamole.toml.",
+    "- The passwords in the data and in the spec: those of roles, subscriptions, user mappings, LDAP rules and settings. Change the roles' passwords in the copy.",
+    "- Foreign tables, and jobs such as those of pg_cron, which reach the same servers as before. DROP SUBSCRIPTION drops the original's slot at the publisher.",
   ];
+}
+
+function describeOwnStorage(storage: BackupTool | undefined): string {
+  if (storage === undefined) return "It archives nothing, and makes and removes no backups.";
+  const place =
+    storage.kind === "pgbackrest"
+      ? `WAL and backups go into ${describeStanzaLocation(storage.stanza)}`
+      : `backups go into ${storage.directory}, and its WAL into ${storage.walDirectory}`;
+  return `Its ${place}, whatever guacamole.toml says. It has no backup, schedule, retention or recovery key yet: see 'guacamole backup --help'.`;
 }
 
 function notesOfRealRecovery(

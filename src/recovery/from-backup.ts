@@ -61,8 +61,10 @@ function requestHashOf(body: FromBackupBody): string {
   return Bun.CryptoHasher.hash("sha256", JSON.stringify(body), "hex");
 }
 
-function hashWithoutDrillAndConfirm({ drill: _drill, confirm: _confirm, ...body }: FromBackupBody): string {
-  return requestHashOf(body);
+/** Returns the hash of the options that decide which data is recovered, and not what becomes of it. */
+function dataHashOf(body: FromBackupBody): string {
+  const { drill: _drill, name: _name, ownBackups: _ownBackups, confirm: _confirm, ...dataOptions } = body;
+  return requestHashOf(dataOptions);
 }
 
 export class RecoveryFromBackup {
@@ -73,7 +75,7 @@ export class RecoveryFromBackup {
   #requestHash: string | null = null;
   /**
    * Set while the recovery waits for the operator to answer a prompt. The operator answers by repeating the
-   * request, which is recognised by `key`: a hash of the request without `drill` and `confirm`.
+   * request, which is recognised by `key`, its `dataHashOf`.
    */
   #pendingPrompt: { readonly key: string; readonly answer: (body: FromBackupBody) => void } | null = null;
 
@@ -95,7 +97,7 @@ export class RecoveryFromBackup {
    */
   begin(body: FromBackupBody, target: ParsedTarget, canAsk: boolean): Result<FromBackupDocument, Refusal> {
     const key = requestHashOf(body);
-    if (this.#pendingPrompt?.key === hashWithoutDrillAndConfirm(body) && (body.drill === true || !canAsk)) {
+    if (this.#pendingPrompt?.key === dataHashOf(body) && (body.drill === true || !canAsk)) {
       this.#pendingPrompt.answer(body);
       [this.#requestHash, this.#pendingPrompt] = [key, null];
       this.#reportProgress("creating the cluster");
@@ -135,7 +137,7 @@ export class RecoveryFromBackup {
 
   #promptOperator(body: FromBackupBody, question: string): Promise<FromBackupBody> {
     const { promise, resolve } = Promise.withResolvers<FromBackupBody>();
-    this.#pendingPrompt = { key: hashWithoutDrillAndConfirm(body), answer: resolve };
+    this.#pendingPrompt = { key: dataHashOf(body), answer: resolve };
     this.#status = { progress: "waiting for an answer", failure: null, question, result: null };
     return promise;
   }
@@ -193,6 +195,12 @@ export class RecoveryFromBackup {
       throw new RecoveryError(
         "An earlier run without --drill created this cluster, so it is not a drill.",
         "If the old cluster is still running, stop guacamole and PostgreSQL here at once, empty this host, and run the command again.",
+      );
+    const { name, ownStorage } = consensus.state;
+    if ((body.name ?? name) !== name || (body.ownBackups !== undefined && ownStorage === undefined))
+      throw new RecoveryError(
+        `An earlier run with other options created the copy '${name}'.`,
+        "Run the command with those options to continue. For another copy, stop guacamole and PostgreSQL here, and empty this host.",
       );
     if (needsAdoption) {
       this.#reportProgress("starting PostgreSQL with the recovered data");

@@ -1,16 +1,21 @@
 /**
  * Makes this host the only member of a new cluster, using the cluster state in a backup of the lost cluster.
  */
+
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ClusterId, LogIndex, MemberId } from "../base/ids.ts";
 import { apply } from "../cluster/apply.ts";
 import type { Change, Command } from "../cluster/command.ts";
 import { encodeCommand } from "../cluster/command-codec.ts";
+import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
 import { commonNameOf } from "../cluster/identity/common-name.ts";
+import type { Member } from "../cluster/member.ts";
+import { initialStateOf } from "../cluster/members/apply-setup.ts";
 import { recoveryChange } from "../cluster/members/recover-group.ts";
 import { countDeclared } from "../cluster/roles/declared.ts";
 import type { TimelineLineage } from "../cluster/safety/epoch-state.ts";
+import { DEFAULT_SPEC } from "../cluster/spec/spec.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { MemberProcessOptions } from "../host/member-options.ts";
 import {
@@ -19,9 +24,10 @@ import {
   type Membership,
   memberFromConfig,
 } from "../host/members/membership.ts";
-import { createKeyAndRequest, signMemberRequest } from "../peer/certificates.ts";
-import { restoreGroup } from "../store/recover.ts";
+import { createAuthority, createKeyAndRequest, signMemberRequest } from "../peer/certificates.ts";
+import { createGroupWithState, restoreGroup } from "../store/recover.ts";
 import { newId } from "../system/system-random.ts";
+import { copiedState } from "./copied-state.ts";
 import { RECOVERY_RULES, readBackup } from "./recover-command.ts";
 
 /**
@@ -61,8 +67,11 @@ export interface LostClusterState {
    * drill.
    */
   readonly isConfirmed: boolean;
-  readonly isDrill: boolean;
+  /** Null unless the new cluster is a copy, which runs beside the original. */
+  readonly copy: CopyPlan | null;
 }
+
+export type CopyPlan = Pick<ClusterState, "clusterId" | "name" | "ownStorage">;
 
 /**
  * Prepares this host's membership in the new cluster. Nothing is written until the result's `store` is
@@ -71,12 +80,14 @@ export interface LostClusterState {
  */
 export async function prepareRecoveredMembership(
   { config, clock, log }: MemberProcessOptions,
-  { snapshot, state: before, history, promisedEpoch, isConfirmed, isDrill }: LostClusterState,
+  { snapshot, state: original, history, promisedEpoch, isConfirmed, copy }: LostClusterState,
 ): Promise<Membership<null>> {
-  const [clusterId, memberId, wallMs] = [newId() as ClusterId, newId() as MemberId, clock.wallMs()];
+  const clusterId = copy?.clusterId ?? (newId() as ClusterId);
+  const [memberId, wallMs] = [newId() as MemberId, clock.wallMs()];
   const newcomer = { member: { ...memberFromConfig(config, memberId), data: "ready" as const }, history };
   const former = isConfirmed ? { isConfirmed } : {};
   const request = { clusterId, memberId, makePrimary: true, wallMs, promisedEpoch, newcomer, former };
+  const before = copy === null ? original : await formCopy(original, copy, newcomer.member, wallMs);
   const commands: Command[] = [];
   let state = before;
   const applyChange = (change: Change): void => {
@@ -87,7 +98,7 @@ export async function prepareRecoveredMembership(
     state = after;
     commands.push(command);
   };
-  applyChange(recoveryChange(before, isDrill ? { ...request, isDrill } : request));
+  applyChange(recoveryChange(before, copy === null ? request : { ...request, isDrill: true }));
   reportOnlyDriftChanges(state).forEach(applyChange);
   const { csrPem, privateKeyPem } = await createKeyAndRequest(commonNameOf(memberId));
   const subject = { memberId, name: config.name, hosts: certificateHostsOf(config), clusterId };
@@ -97,12 +108,38 @@ export async function prepareRecoveredMembership(
   const followUp = () => commands.map((command) => encodeCommand(command));
   const store = () =>
     createStoreWithTlsFiles(config, memberId, tls, (databasePath) => {
-      withSnapshotFile(config.dataDir, snapshot, (snapshotPath) =>
-        restoreGroup({ snapshotPath, databasePath, clusterId, memberId, followUp, rules: RECOVERY_RULES }),
-      );
+      const group = { databasePath, clusterId, memberId, followUp, rules: RECOVERY_RULES };
+      // The snapshot has the original's secrets, so it never gets into a copy's database.
+      if (copy !== null) createGroupWithState(group, before);
+      else
+        withSnapshotFile(config.dataDir, snapshot, (snapshotPath) =>
+          restoreGroup({ ...group, snapshotPath }),
+        );
       log.info("member.formed", { clusterId, memberId, clusterName: state.name });
     });
   return { memberId, readyFromIndex: 0 as LogIndex, recoveryEpoch: 1, told: null, store };
+}
+
+/** Forms a new cluster in memory, and gives it what a copy inherits from the original. */
+async function formCopy(
+  original: ClusterState,
+  copy: CopyPlan,
+  member: Member,
+  wallMs: number,
+): Promise<ClusterState> {
+  const authority = await createAuthority(copy.clusterId, wallMs);
+  const formed = initialStateOf({
+    ...copy,
+    spec: DEFAULT_SPEC,
+    authority,
+    member,
+    featureLevel: FEATURE_LEVEL,
+  });
+  // A new cluster has this release's feature level. The command is refused if the original has it too.
+  const change = { kind: "raise-feature-level", level: FEATURE_LEVEL } as const;
+  const { state: raised, error } = apply(original, { id: newId(), atMs: wallMs, by: "local", change });
+  if (error !== undefined) throw error;
+  return copiedState(raised ?? original, { ...formed, ...copy });
 }
 
 /**

@@ -7,8 +7,7 @@ import { posix } from "node:path";
 import { decryptState } from "../api/backup/encrypted-state.ts";
 import type { FromBackupBody } from "../api/backup/from-backup-documents.ts";
 import { certificateFingerprint } from "../api/http/credential.ts";
-import { defined } from "../base/assert.ts";
-import type { TimelineId } from "../base/ids.ts";
+import type { ClusterId, TimelineId } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import {
   backupToolForCommand,
@@ -18,6 +17,7 @@ import {
   withWalDirectoryFromCommand,
 } from "../cluster/backup/archive-setting.ts";
 import { restoreSourceOf } from "../cluster/backup/backup.ts";
+import type { BackupTool } from "../cluster/backup/backup-tool.ts";
 import { highestTimeline } from "../cluster/backup/histories.ts";
 import type { RestoreReport } from "../cluster/backup/restore.ts";
 import type { ParsedTarget } from "../cluster/backup/restore-plan.ts";
@@ -25,6 +25,7 @@ import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
 import { restoreCommandOf } from "../cluster/parameters/parameters.ts";
 import type { ClusterSpec } from "../cluster/spec/spec.ts";
 import type { ClusterState } from "../cluster/state.ts";
+import type { MemberConfig } from "../config/config.ts";
 import { parseHostPort } from "../config/host-port.ts";
 import { howToStartSupervisor, linkSupervisor } from "../host/local-postgres.ts";
 import type { MemberProcessOptions } from "../host/member-options.ts";
@@ -33,9 +34,17 @@ import type { SupervisorLink } from "../host/supervisor-link.ts";
 import type { MessageKind } from "../supervisor/socket/messages.ts";
 import type { RequestOfKind } from "../supervisor/socket/protocol.ts";
 import { http } from "../system/http.ts";
+import { newId } from "../system/system-random.ts";
 import { chooseLostClusterBackup } from "./choose-lost-backup.ts";
 import { describeOldClusterArchiving } from "./describe-new-cluster.ts";
-import { prepareRecoveredMembership, readStateSnapshot } from "./lost-state.ts";
+import { type CopyPlan, prepareRecoveredMembership, readStateSnapshot } from "./lost-state.ts";
+import {
+  chooseCopyName,
+  isDirectoryPlace,
+  ownDirectories,
+  ownStanza,
+  whyStanzaIsNotFree,
+} from "./plan-copy.ts";
 
 const POLL_MS = 200;
 
@@ -114,6 +123,8 @@ export async function recoverLostCluster(
     const chosen = chooseLostClusterBackup(report, request.body, request.target);
     if (!chosen.ok) throw new RecoveryError(chosen.error);
     const { backup, key } = chosen.value;
+    // The place is checked now, because the recovery may take hours.
+    await prepareOwnStorage(supervisor, request.body, tool, null);
     const { kind, value, atMs } = request.target;
     // This removes whatever remains from an interrupted run.
     await ask({ kind: "forget-restore" });
@@ -129,7 +140,7 @@ export async function recoverLostCluster(
         ...(request.body.acceptShorter === true ? { acceptsShorter: true } : {}),
       },
     });
-    const recovered = await continueRecovery(options, supervisor, request, key).catch(
+    const recovered = await continueRecovery(options, supervisor, request, key, tool).catch(
       async (error: unknown) => {
         await ask({ kind: "forget-restore" }).catch((why: unknown) =>
           options.log.warn("recover.copy-not-removed", { why: messageOf(why) }),
@@ -167,6 +178,7 @@ async function continueRecovery(
   supervisor: SupervisorLink,
   { body, onProgress, ask }: LostClusterRequest,
   key: string,
+  hostTool: BackupTool,
 ) {
   const { config, clock } = options;
   const pollRestore = async <T>(extract: (report: RestoreReport) => Promise<T | null>): Promise<T> => {
@@ -199,6 +211,7 @@ async function continueRecovery(
     );
   const { snapshot, sealedAtMs: stateAtMs } = decrypted.value;
   const state = requireRecoverableState(options, readStateSnapshot(config.dataDir, snapshot));
+  requireNewClusterName(config, state, body);
   const restoreCommand = restoreCommandFor(state.spec, body);
   if (restoreCommand === "")
     throw new RecoveryError(
@@ -208,10 +221,7 @@ async function continueRecovery(
   onProgress("checking whether any former member is still running");
   await requireClusterLost(state, body);
   const plan = {
-    tool: withWalDirectoryFromCommand(
-      defined(configuredTool(config) ?? undefined, "the backup was listed with it"),
-      restoreCommand,
-    ),
+    tool: withWalDirectoryFromCommand(hostTool, restoreCommand),
     restoreCommand,
     stateAtMs,
     parameters: state.spec.postgres?.parameters?.cluster ?? {},
@@ -225,8 +235,40 @@ async function continueRecovery(
   // The check is repeated, because the recovery may have taken hours.
   await requireClusterLost(state, body);
   const shouldAsk = newWal !== undefined && body.drill !== true && ask !== null;
-  const { drill, confirm } = shouldAsk ? await ask(describeOldClusterArchiving(newWal)) : body;
-  return { snapshot, state, history, isDrill: drill === true, isConfirmed: confirm === true };
+  const answered = shouldAsk ? await ask(describeOldClusterArchiving(newWal)) : body;
+  const recovered = { snapshot, state, history, isConfirmed: answered.confirm === true };
+  if (answered.drill !== true) return { ...recovered, copy: null };
+  const copy = { clusterId: newId() as ClusterId, name: requireNewClusterName(config, state, answered) };
+  const storageField = await prepareOwnStorage(supervisor, answered, plan.tool, copy);
+  return { ...recovered, copy: { ...copy, ...storageField } };
+}
+
+/**
+ * Checks the place that the request names for the copy's own backups, and creates it if `copy` is given. A
+ * stanza is created later, by the copy's primary.
+ * @param original is the tool with which this host reads the original's backups.
+ * @throws {RecoveryError} if the place belongs to another cluster, or cannot be used.
+ */
+async function prepareOwnStorage(
+  supervisor: SupervisorLink,
+  { ownBackups: place, archiveDirectory }: FromBackupBody,
+  original: BackupTool,
+  copy: CopyPlan | null,
+): Promise<Pick<CopyPlan, "ownStorage">> {
+  if (place === undefined) return {};
+  if (!isDirectoryPlace(place)) {
+    const tool = ownStanza(place, original);
+    const { repositories } = await askSupervisor(supervisor, { kind: "describe-stanza", tool });
+    const problem = whyStanzaIsNotFree(place, repositories);
+    if (problem !== null) throw new RecoveryError(problem);
+    return { ownStorage: tool };
+  }
+  const directories = original.kind === "pg_basebackup" ? [original.directory, original.walDirectory] : [];
+  const originals = [...directories, archiveDirectory].filter((each) => each != null);
+  const request = { kind: "prepare-copy-storage", parent: place, originals } as const;
+  const ownStorage = copy === null ? null : ownDirectories(place, copy);
+  await askSupervisor(supervisor, ownStorage === null ? request : { ...request, creates: ownStorage });
+  return ownStorage === null ? {} : { ownStorage };
 }
 
 /**
@@ -246,7 +288,7 @@ export function restoreCommandFor(
 }
 
 function requireRecoverableState(
-  { config, version }: MemberProcessOptions,
+  { version }: MemberProcessOptions,
   state: ClusterState | null,
 ): ClusterState {
   if (state?.reign == null)
@@ -259,8 +301,22 @@ function requireRecoverableState(
       `The backup is from a later release of guacamole than ${version}.`,
       "Install the release that the lost hosts ran.",
     );
-  const configuredName = config.founding?.clusterName ?? state.name;
-  if (configuredName === state.name) return state;
+  return state;
+}
+
+/** Returns the new cluster's name. @throws {RecoveryError} if it does not fit this host's configuration. */
+function requireNewClusterName(
+  { founding }: MemberConfig,
+  state: ClusterState,
+  body: FromBackupBody,
+): string {
+  if (body.drill === true) {
+    const name = chooseCopyName(state.name, body.name, founding?.clusterName);
+    if (!name.ok) throw new RecoveryError(name.error);
+    return name.value;
+  }
+  const configuredName = founding?.clusterName ?? state.name;
+  if (configuredName === state.name) return state.name;
   throw new RecoveryError(
     `The backup is of the cluster '${state.name}', but this host is configured for '${configuredName}'.`,
     "Correct [cluster] name in guacamole.toml on all hosts, or name another backup with --backup.",

@@ -137,14 +137,7 @@ export function recoverGroup(input: RecoverInput): RecoveryResult {
  */
 export function restoreGroup(input: RestoreInput): RecoveryResult {
   const { meta, clusterId: snapshotClusterId, path } = verifySnapshot(input.snapshotPath, null);
-  const identity: StoreIdentity = {
-    clusterId: input.clusterId,
-    memberId: input.memberId,
-    origin: "recover",
-    promotableFrom: 0 as LogIndex,
-    peers: [],
-    recoveryEpoch: 1,
-  };
+  const identity = firstRecoveryIdentity(input.clusterId, input.memberId);
   let recovered: RecoveryResult | null = null;
   initializeStore(input.databasePath, identity, (database) => {
     // A store installs only snapshots of its own cluster. So the database has the snapshot's cluster id until
@@ -160,6 +153,36 @@ export function restoreGroup(input: RestoreInput): RecoveryResult {
     recovered = { identity, lastBefore, adoptedCount: 0, last: store.load().last, state: store.state };
   });
   return defined<RecoveryResult>(recovered, "a database that was begun was filled");
+}
+
+/**
+ * Creates a new group with one member in an empty data directory, whose log begins with the given state. The
+ * database has no other rows, such as the events and replies of the cluster that the state was derived from.
+ *
+ * @throws {StoreError} if the data directory already belongs to a member.
+ */
+export function createGroupWithState(
+  { databasePath, clusterId, memberId, followUp, rules }: Omit<RestoreInput, "snapshotPath">,
+  state: ClusterState,
+): void {
+  initializeStore(databasePath, firstRecoveryIdentity(clusterId, memberId), (database) => {
+    const store = new SqliteLogStore(database, rules, "beginning");
+    commitBatch(store, { hard: { term: 1 as Term, vote: null, commit: 0 as LogIndex } });
+    appendNewGroupEntries(store, memberId, () => []);
+    replaceStateAndCompact(store, state);
+    appendNewGroupEntries(store, memberId, followUp);
+  });
+}
+
+function firstRecoveryIdentity(clusterId: ClusterId, memberId: MemberId): StoreIdentity {
+  return {
+    clusterId,
+    memberId,
+    origin: "recover",
+    promotableFrom: 0 as LogIndex,
+    peers: [],
+    recoveryEpoch: 1,
+  };
 }
 
 function inspectCopy(databasePath: string, copy: string, keyPath: string): StoreInspection {
@@ -286,11 +309,14 @@ function commitWholeLog(store: SqliteLogStore): void {
   }
 }
 
-/** No later member could get to a migrated state by replaying the log, so the log is compacted. */
 function migrateRecoveredState(store: SqliteLogStore, rules: RecoveryRules): void {
   const migrated = store.state === null ? null : rules.migrate(store.state);
-  if (migrated === null || migrated === store.state) return;
-  store.replaceState(migrated);
+  if (migrated !== null && migrated !== store.state) replaceStateAndCompact(store, migrated);
+}
+
+/** No later member could get to this state by replaying the log, so the log is compacted. */
+function replaceStateAndCompact(store: SqliteLogStore, state: ClusterState): void {
+  store.replaceState(state);
   store.compact(store.appliedIndex);
 }
 

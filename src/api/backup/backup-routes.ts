@@ -1,3 +1,4 @@
+import { isDrillWithoutBackups } from "../../cluster/backup/drill.ts";
 import { assessBackups } from "../../cluster/backup/faults.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
 import { planBackup } from "../../job-launch/plan-backup.ts";
@@ -66,7 +67,7 @@ export const backupRoutes = [
 async function describeBackups(ports: ApiPorts, callsMax = 1): Promise<BackupsDocument> {
   const snapshot = readSnapshot(ports);
   // A drill answers with an error, because an empty list would imply that the storage is empty.
-  if (snapshot.state.isDrill === true)
+  if (isDrillWithoutBackups(snapshot.state))
     throw conflict(
       "drill",
       "This cluster is a disaster recovery drill, and does not access the backups.",

@@ -3,6 +3,7 @@
  * keys) that were turned off or are missing.
  */
 
+import { isDrillWithoutBackups } from "../../cluster/backup/drill.ts";
 import { hasProtection, membersWithArchivingOff } from "../../cluster/backup/protections.ts";
 import type { Protection } from "../../cluster/monitoring/unconfirmed.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -83,9 +84,10 @@ function whyNoArchive(snapshot: ClusterSnapshot): string | null {
  * and scripts wait until a new cluster has no warnings.
  */
 export function adviceOnBackups(snapshot: ClusterSnapshot): ClusterDocument["advice"] {
-  const { reign, jobs, members, isDrill } = snapshot.state;
+  const { reign, jobs, members } = snapshot.state;
   const counts = archiveChecksOf(snapshot).map(({ backupCount }) => backupCount);
-  if (reign === null || isDrill === true || counts.some((count) => count !== 0)) return [];
+  if (reign === null || isDrillWithoutBackups(snapshot.state) || counts.some((count) => count !== 0))
+    return [];
   // Hosts list their backups only while WAL is archived, and their lists lag some seconds behind the record
   // in the cluster state.
   const succeeded = jobs?.backup?.succeeded;

@@ -19,12 +19,12 @@ const TOKENS_LISTED_MAX = 20;
  * spec.
  * @throws {ApiProblem} 409 if this cluster is a drill, and the spec has such settings.
  */
-export function requireSafeForDrill({ isDrill }: ClusterState, spec: ClusterSpec): void {
-  const unsafeSettings = isDrill === true ? settingsForbiddenInDrill(spec) : [];
+export function requireSafeForDrill({ isDrill, ownStorage }: ClusterState, spec: ClusterSpec): void {
+  const unsafeSettings = isDrill === true ? settingsForbiddenInDrill(spec, ownStorage) : [];
   if (unsafeSettings.length === 0) return;
   throw conflict(
     "drill",
-    `This cluster is a disaster recovery drill, and a change of ${unsafeSettings.join(", ")} could affect the live cluster. Nothing was changed.`,
+    `This cluster is a copy that was made with --drill, and a change of ${unsafeSettings.join(", ")} could affect the original. Nothing was changed.`,
     `Leave these as 'guacamole spec export' shows them. ${REFUSAL_SENTENCES.drill.hint}`,
   );
 }

@@ -23,8 +23,20 @@ export const FromBackupRequestSchema = t.Object(
     archiveDirectory: t.Optional(singleLine("For this recovery, the archive is read from this directory")),
     drill: t.Optional(
       t.Literal(true, {
-        description: "A disaster recovery drill: the new cluster never touches the old one or its storage",
+        description:
+          "Make a copy with its own name and CA, which never writes to the original or its storage",
       }),
+    ),
+    name: t.Optional(
+      t.String({
+        pattern: "^[A-Za-z][A-Za-z0-9_.-]{0,62}$",
+        description: "With `drill`: the copy's name. Default: the original's name and `-copy`",
+      }),
+    ),
+    ownBackups: t.Optional(
+      singleLine(
+        "With `drill`: an absolute directory or a new pgBackRest stanza for the copy's backups and WAL. Default: it has none",
+      ),
     ),
     acceptShorter: t.Optional(
       t.Literal(true, { description: "Continue even if WAL is known to be missing" }),

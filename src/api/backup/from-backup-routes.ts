@@ -2,7 +2,9 @@
  * The routes that create a new cluster from a backup, on a host that belongs to no cluster. Like `guacamole
  * form`, they work only over the Unix socket.
  */
+
 import { t } from "elysia";
+import { STANZA_NAME_PATTERN } from "../../cluster/backup/backup-tool.ts";
 import { action, plain } from "../http/endpoint.ts";
 import { KEEP_PROTECTIONS_HEADER } from "../http/keep-protections.ts";
 import { invalidInput, notFound, refusalProblem } from "../http/problem.ts";
@@ -28,6 +30,13 @@ export const fromBackupRoutes = [
     async run({ ports, body, request }) {
       if (body.drill === true && body.confirm === true)
         throw invalidInput("Give either drill or confirm: a drill does not replace the original cluster.");
+      if (body.drill !== true && (body.name ?? body.ownBackups) !== undefined)
+        throw invalidInput(
+          "Give name and ownBackups only with drill: a real recovery keeps its name and storage.",
+        );
+      const { ownBackups = "/" } = body;
+      if (!ownBackups.startsWith("/") && !STANZA_NAME_PATTERN.test(ownBackups))
+        throw invalidInput("Give an absolute path or the name of a new pgBackRest stanza as ownBackups.");
       if (body.archiveDirectory !== undefined && body.restoreCommand !== undefined)
         throw invalidInput("Give either archiveDirectory or restoreCommand, not both.");
       if (body.archiveDirectory !== undefined)

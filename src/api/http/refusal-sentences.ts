@@ -190,8 +190,8 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, MessageAndHint>> = 
   },
   drill: {
     message:
-      "This cluster was recovered with --drill, so it does not archive, back up, subscribe, link to a site or replace another cluster. Nothing was changed.",
-    hint: "A drill cannot become a real cluster. For a real cluster, empty these hosts, and run 'guacamole recover from-backup' without --drill.",
+      "This cluster was recovered with --drill, so it does not choose another archive, subscribe, link to a site or replace another cluster. Nothing was changed.",
+    hint: "A copy has backups only where --own-backups has put them, and cannot replace the original. For either, empty these hosts, and run 'guacamole recover from-backup' again.",
   },
   "password-unshared": {
     message:

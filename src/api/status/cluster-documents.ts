@@ -133,7 +133,7 @@ export const ClusterSchema = t.Object(
     backup: orNull(JobSchema),
     rehearsal: orNull(JobSchema),
     isDrill: t.Optional(
-      t.Literal(true, { description: "This is a disaster recovery drill, without archive or backups" }),
+      t.Literal(true, { description: "This is a copy of another cluster, for a drill or for staging" }),
     ),
     warnings: t.Array(WarningSchema, { description: "Everything that needs attention, the worst first" }),
     recentFailover: orNull(

@@ -21,7 +21,7 @@ const RERUN_HINT = "Run the same command again.";
 /** Builds the command `guacamole recover from-backup`. */
 export function fromBackupCommand(ports: CliPorts) {
   return clientCommand("from-backup")
-    .summary("rebuild the cluster from a backup after the loss of all hosts")
+    .summary("rebuild a lost cluster from a backup, or make a copy of a cluster")
     .description(
       "Disaster recovery: makes this host the primary of a new cluster, with the data, spec, tokens and CA from a backup. guacamole must be running here, with no cluster and no PostgreSQL data, and its guacamole.toml must give the location of the backups. Prints the commands that join the other hosts. After Ctrl-C or a crash, run it again.",
     )
@@ -46,7 +46,12 @@ export function fromBackupCommand(ports: CliPorts) {
     )
     .option(
       "--drill",
-      "a disaster recovery drill beside the live cluster: the new one never archives, backs up or removes anything",
+      "make a copy for a drill or for staging: it has its own name, CA and tokens, and never writes to the original's storage",
+    )
+    .option("--name <name>", "with --drill: the copy's name (default: the original's name and -copy)")
+    .option(
+      "--own-backups <directory|stanza>",
+      "with --drill: store the copy's backups and WAL inside this directory, or in this new pgBackRest stanza (default: it has none)",
     )
     .option(
       "--confirm",
@@ -61,7 +66,7 @@ export function fromBackupCommand(ports: CliPorts) {
     .option(...YES_OPTION)
     .addHelpText(
       "after",
-      "\nExamples:\n  guacamole recover from-backup --key orders.key\n  guacamole recover from-backup --key orders.key --to '2027-01-31 14:03'\n  guacamole recover from-backup --key orders.key --drill",
+      "\nExamples:\n  guacamole recover from-backup --key orders.key\n  guacamole recover from-backup --key orders.key --to '2027-01-31 14:03'\n  guacamole recover from-backup --key orders.key --drill\n  guacamole recover from-backup --key orders.key --drill --name staging --own-backups /backup/staging",
     )
     .action(async (options) => {
       // Only a target time needs a confirmation. Recovering to the end of the archive loses nothing, and a
@@ -93,6 +98,8 @@ export function fromBackupCommand(ports: CliPorts) {
         skipVerify,
         ignoredAddresses: options.ignoreAddress,
         drill: options.drill,
+        name: options.name,
+        ownBackups: options.ownBackups,
         confirm: options.confirm,
       };
       await client.post("/v1/recover", { body, takesKey: false });
@@ -179,7 +186,7 @@ function renderNewCluster(
         ...newCluster.joinCommands.map((command) => `  ${command}`),
       ];
   return renderLines([
-    `${newCluster.isDrill === true ? `A drill of '${newCluster.cluster}' is running` : `The cluster '${newCluster.cluster}' is recovered`}: ${newCluster.member} is primary, and accepts writes.`,
+    `${newCluster.isDrill === true ? `The copy '${newCluster.cluster}' is running` : `The cluster '${newCluster.cluster}' is recovered`}: ${newCluster.member} is primary, and accepts writes.`,
     "",
     `  backup   ${newCluster.backup}`,
     `  data     up to ${newCluster.endLsn}, along timeline ${newCluster.timeline}: ${newCluster.reached}`,

@@ -73,7 +73,7 @@ export function renderHeadline(cluster: ClusterDocument): string {
   const { reign, site } = cluster;
   const parts = [
     `cluster ${cluster.name}`,
-    ...(cluster.isDrill === true ? ["DRILL: no archive, no backups"] : []),
+    ...(cluster.isDrill === true ? ["DRILL: a copy of another cluster"] : []),
     ...(site?.role === "standby"
       ? [`standby cluster of ${site.other ?? site.source ?? "a remote primary"}`, "read-only"]
       : [

@@ -16,17 +16,17 @@ import { droppedSlotsAtInitialization } from "../replication/apply-slots.ts";
 import type { ClusterState } from "../state.ts";
 import { memberById, memberName } from "../state.ts";
 
-/** Creates the initial cluster state. `form` is the first command of every Raft log. */
-export function applyFormCluster(command: Command, change: ChangeOf<"form">): ApplyResult {
+/** Returns the state of a new cluster that has no API token yet. */
+export function initialStateOf(change: Omit<ChangeOf<"form">, "kind" | "token">): ClusterState {
   assert(change.featureLevel >= OLDEST_LEVEL, "only a snapshot brings a member the state of an older log");
-  const state: ClusterState = {
+  return {
     clusterId: change.clusterId,
     name: change.name,
     generation: 1 as Generation,
     spec: change.spec,
     authority: change.authority,
     members: [change.member],
-    tokens: [change.token],
+    tokens: [],
     joinTokens: [],
     initialization: null,
     systemIdentifier: null,
@@ -38,8 +38,12 @@ export function applyFormCluster(command: Command, change: ChangeOf<"form">): Ap
     featureLevel: change.featureLevel,
     ...(change.requiresTls === undefined ? {} : { requiresTls: change.requiresTls }),
   };
+}
+
+/** Creates the initial cluster state. `form` is the first command of every Raft log. */
+export function applyFormCluster(command: Command, change: ChangeOf<"form">): ApplyResult {
   return accept(
-    state,
+    { ...initialStateOf(change), tokens: [change.token] },
     event(command, "cluster.formed", {
       clusterId: change.clusterId,
       member: change.member.name,

@@ -1,5 +1,7 @@
 /** Chooses the member that takes a backup. */
+
 import { ok } from "../../base/result.ts";
+import { isDrillWithoutBackups } from "../../cluster/backup/drill.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { StandbyStatus } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
@@ -28,11 +30,11 @@ export function chooseBackupMember(
   request: BackupMemberPreferences,
 ): ChoiceOrRefusal<Member> {
   const { spec, members, reign, following } = snapshot.state;
-  if (snapshot.state.isDrill === true)
+  if (isDrillWithoutBackups(snapshot.state))
     return refused(
       "backup-refused",
       "This cluster is a disaster recovery drill, and takes no backups.",
-      "They would mix with the live cluster's backups.",
+      "For a copy that has backups, run 'guacamole recover from-backup' with --drill and --own-backups.",
     );
   const { avoid, prefersPrimary } = request;
   const reachable = members.flatMap((member) => {

@@ -17,6 +17,7 @@ import type { ExistingDataAdopter } from "../adopt/existing-data.ts";
 import { readHostFacts } from "../adopt/host-facts.ts";
 import type { Backups } from "../backup/backups.ts";
 import { checkArchiveDirectory } from "../backup/check-archive-directory.ts";
+import { prepareCopyStorage } from "../backup/copy-storage.ts";
 import type { ExpiryRunner } from "../backup/expiring.ts";
 import type { StandbyWalFetcher } from "../backup/fetching.ts";
 import { findFormerData } from "../backup/former-data.ts";
@@ -163,6 +164,7 @@ export const HANDLERS = {
     forks: await listDivergedWal(paths.forkedDirectory, installation.binDirectory),
   }),
   "try-archive": ({ paths }, request) => checkArchiveDirectory(request, paths.dataDirectory),
+  "prepare-copy-storage": (_components, request) => prepareCopyStorage(request),
   "try-access": async ({ access, configuration }, { lines }) => ({
     trial: await access.test(lines, configuration.effective === null),
   }),

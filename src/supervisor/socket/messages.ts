@@ -542,6 +542,14 @@ export const MESSAGES = {
     deadlineMs: 15_000,
   }),
   /**
+   * Checks that a copy of a cluster could store its backups inside `parent`, apart from the directories in
+   * `originals`. Then it makes the directories of `creates`, if that is given.
+   */
+  "prepare-copy-storage": message({
+    request: { parent: text, originals: texts, creates: optional(backupTool) },
+    deadlineMs: ARCHIVE_DEADLINE_MS,
+  }),
+  /**
    * Runs one step of a test of the storage that this host would use as primary. `archiveCommand` is empty if
    * the host has no such command.
    */

@@ -59,9 +59,15 @@ describeLife("a drill of a lost cluster", OWN_BACKUPS.makeCluster, (part) => {
     appendFileSync(host.configPath, `\n[hooks]\non-role-change = "${hook}"\non-event = "${hook}"\n`);
     await life.cluster.start(host);
     const [archived = [], backups] = storageOf(life);
-    const { notes, isDrill } = await recovered(life, host, "--drill", "--archive-dir", archiveOf(life));
-    expect(isDrill).toBe(true);
-    expect(notes.join("\n")).toContain("leaked (admin)");
+    const { notes, isDrill, cluster } = await recovered(
+      life,
+      host,
+      "--drill",
+      "--archive-dir",
+      archiveOf(life),
+    );
+    expect([isDrill, cluster]).toEqual([true, "orders-copy"]);
+    expect(await succeed(life, "token", "list")).not.toContain("leaked");
     expect(notes.join("\n")).not.toContain(wording("could-not-be-listed"));
     expect(await life.sql(host, ROWS)).toBe("1,2");
     expect(await life.sql(host, "show archive_mode")).toBe("off");
@@ -84,7 +90,7 @@ describeLife("a drill of a lost cluster", OWN_BACKUPS.makeCluster, (part) => {
       ["backup", "set", "--keep-full", "1"],
       ["backup", "create"],
       ["backup", "list"],
-      ["recover", "confirm", "orders"],
+      ["recover", "confirm", "orders-copy"],
     ]) {
       const { exitCode, stderr } = await life.ask(host, ...words);
       expect({ words, isRefused: exitCode !== 0, stderr }).toEqual({

@@ -35,6 +35,7 @@ const SAMPLES: readonly SupervisorRequest[] = [
   { kind: "end-host", begin: { withinMs: 180_000, drainMs: 60_000, isFinal: true } },
   { kind: "follow-end", word: { step: "handing-over", awaited: "the switchover" } },
   { kind: "hand-over", dropsWatchdog: true },
+  { kind: "prepare-copy-storage", parent: "/staging", originals: ["/backup/base"] },
 ];
 
 describe("the declarations", () => {
