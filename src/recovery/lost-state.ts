@@ -2,8 +2,6 @@
  * Makes this host the only member of a new cluster, using the cluster state in a backup of the lost cluster.
  */
 
-import { rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
 import type { ClusterId, LogIndex, MemberId } from "../base/ids.ts";
 import { apply } from "../cluster/apply.ts";
 import type { Change, Command } from "../cluster/command.ts";
@@ -28,29 +26,7 @@ import { createAuthority, createKeyAndRequest, signMemberRequest } from "../peer
 import { createGroupWithState, restoreGroup } from "../store/recover.ts";
 import { newId } from "../system/system-random.ts";
 import { copiedState } from "./copied-state.ts";
-import { RECOVERY_RULES, readBackup } from "./recover-command.ts";
-
-/**
- * Reads the cluster state from a snapshot.
- * @throws {Error} if the snapshot is damaged, or was written by a later release.
- */
-export function readStateSnapshot(dataDir: string, snapshot: Uint8Array): ClusterState | null {
-  return withSnapshotFile(dataDir, snapshot, readBackup);
-}
-
-/**
- * Writes the snapshot to a temporary file, and calls `read` with the file's path. The snapshot contains the
- * CA's key, so the file is created only in the member's own directory, and is removed immediately.
- */
-function withSnapshotFile<T>(dataDir: string, snapshot: Uint8Array, read: (file: string) => T): T {
-  const file = join(dataDir, "from-backup.state");
-  try {
-    writeFileSync(file, snapshot, { mode: 0o600 });
-    return read(file);
-  } finally {
-    rmSync(file, { force: true });
-  }
-}
+import { RECOVERY_RULES, withSnapshotFile } from "./recover-command.ts";
 
 export interface LostClusterState {
   readonly snapshot: Uint8Array;

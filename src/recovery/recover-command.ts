@@ -4,7 +4,7 @@
  * create such a group from a backup of the cluster state.
  */
 
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ClusterId, LogIndex, MemberId } from "../base/ids.ts";
@@ -34,6 +34,7 @@ import { writeMemberTls } from "../store/member-files.ts";
 import { inspectStore, type RecoveryRules, recoverGroup, restoreGroup } from "../store/recover.ts";
 import { systemClock } from "../system/system-clock.ts";
 import { newId } from "../system/system-random.ts";
+import { openStateFile } from "./open-state-file.ts";
 import { newGroupPlanOf } from "./recovery-plan.ts";
 import { inspectSurvivingData, type SurvivingData, walOfSurvivor } from "./surviving-data.ts";
 
@@ -167,7 +168,12 @@ export async function restore(
     if (existsSync(database) || existsSync(marker)) {
       return err(`${request.dataDir} already has data: name an empty directory, or recover from that data`);
     }
-    const backupState = readBackup(request.file);
+    const snapshot = await openStateFile(request.file, request.keys ?? []);
+    if (!snapshot.ok) return snapshot;
+    const read = await catchStorageErrors(() => ok(readStateSnapshot(request.dataDir, snapshot.value)));
+    // The user does not know about the temporary file, so the message names the backup.
+    if (!read.ok) return err(read.error.replaceAll(snapshotPathIn(request.dataDir), () => request.file));
+    const backupState = read.value;
     if (backupState === null) return err(`${request.file} has no cluster state: use another backup`);
     const member = memberByName(backupState, request.memberName);
     if (member === undefined) {
@@ -181,14 +187,16 @@ export async function restore(
     const certified = await issueMemberCertificate(request.dataDir, state, member.id, clusterId);
     if (!certified.ok) return certified;
     onChange?.();
-    const restored = restoreGroup({
-      snapshotPath: request.file,
-      databasePath: database,
-      clusterId,
-      memberId: member.id,
-      followUp: () => entries,
-      rules: RECOVERY_RULES,
-    });
+    const restored = withSnapshotFile(request.dataDir, snapshot.value, (snapshotPath) =>
+      restoreGroup({
+        snapshotPath,
+        databasePath: database,
+        clusterId,
+        memberId: member.id,
+        followUp: () => entries,
+        rules: RECOVERY_RULES,
+      }),
+    );
     const planned = newGroupPlanOf({
       before: backupState,
       after: state,
@@ -284,6 +292,32 @@ function applyRecoveryInMemory(
     );
   }
   return ok({ state, entries: [encodeCommand(command)], data });
+}
+
+/**
+ * Reads the cluster state from a snapshot.
+ * @throws {Error} if the snapshot is damaged, or was written by a later release.
+ */
+export function readStateSnapshot(dataDir: string, snapshot: Uint8Array): ClusterState | null {
+  return withSnapshotFile(dataDir, snapshot, readBackup);
+}
+
+/**
+ * Writes the snapshot to a temporary file, and calls `read` with the file's path. The snapshot contains the
+ * CA's key, so the file is created only in the member's own directory, and is removed immediately.
+ */
+export function withSnapshotFile<T>(dataDir: string, snapshot: Uint8Array, read: (file: string) => T): T {
+  const file = snapshotPathIn(dataDir);
+  try {
+    writeFileSync(file, snapshot, { mode: 0o600 });
+    return read(file);
+  } finally {
+    rmSync(file, { force: true });
+  }
+}
+
+function snapshotPathIn(dataDir: string): string {
+  return join(dataDir, "from-backup.state");
 }
 
 /**

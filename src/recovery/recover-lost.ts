@@ -37,7 +37,7 @@ import { http } from "../system/http.ts";
 import { newId } from "../system/system-random.ts";
 import { chooseLostClusterBackup } from "./choose-lost-backup.ts";
 import { describeOldClusterArchiving } from "./describe-new-cluster.ts";
-import { type CopyPlan, prepareRecoveredMembership, readStateSnapshot } from "./lost-state.ts";
+import { type CopyPlan, prepareRecoveredMembership } from "./lost-state.ts";
 import {
   chooseCopyName,
   isDirectoryPlace,
@@ -45,6 +45,7 @@ import {
   ownStanza,
   whyStanzaIsNotFree,
 } from "./plan-copy.ts";
+import { readStateSnapshot } from "./recover-command.ts";
 
 const POLL_MS = 200;
 

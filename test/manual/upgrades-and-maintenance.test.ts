@@ -207,7 +207,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     const { m1, m2, m3 } = threeOf(story);
     await succeed(
       m1,
-      "guacamole backup-state /backup/guacamole.state && chown postgres /backup/guacamole.state",
+      "guacamole backup key create /root/orders.key && guacamole backup-state /backup/guacamole.state && chown postgres /backup/guacamole.state",
     );
     await makePrimary(story, m2);
     // So that each acknowledged commit is on m1.

@@ -2,10 +2,12 @@
  * Encrypts the cluster state for the owner's public keys, as a JWE (RFC 7516) with X25519 and AES-256-GCM. No
  * host has a key that decrypts it.
  */
+
 import { gunzipSync, gzipSync } from "node:zlib";
 import { exportJWK, GeneralEncrypt, type GeneralJWE, generalDecrypt, generateKeyPair, importJWK } from "jose";
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
+import { nullOnError } from "../../base/on-error.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { type EncryptedClusterState, keyIdOf, PUBLIC_KEY_PREFIX } from "../../cluster/backup/state-keys.ts";
 
@@ -19,7 +21,7 @@ export const SECRET_KEY = /^gcm_backup_secret\.([0-9a-f]{64})\.([0-9a-f]{64})$/;
 const STATE_BYTES_MAX = 256 * 2 ** 20;
 
 export interface DecryptedState {
-  /** The cluster state, in the format that `guacamole backup-state` saves. */
+  /** The cluster state, as a Raft snapshot. */
   readonly snapshot: Uint8Array;
   /** When the state was encrypted, by the wall clock. */
   readonly sealedAtMs: number;
@@ -56,6 +58,12 @@ export async function encryptState(
       .setUnprotectedHeader({ alg: ALGORITHM, kid: keyIdOf(publicKey) });
   }
   return { keyIds: publicKeys.map(keyIdOf), text: JSON.stringify(await encryption.encrypt()) };
+}
+
+/** Returns the ids of the keys that decrypt this text, or null if the text is no encrypted state. */
+export function keyIdsOfEncrypted(text: string): readonly string[] | null {
+  const recipients = nullOnError(() => (parseJson(text) as Partial<GeneralJWE>).recipients);
+  return Array.isArray(recipients) ? recipients.map((recipient) => String(recipient?.header?.kid)) : null;
 }
 
 /**

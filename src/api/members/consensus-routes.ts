@@ -1,7 +1,7 @@
-import { createReadStream, fstatSync, openSync, unlinkSync } from "node:fs";
-import { Readable } from "node:stream";
+import { readFile, rm } from "node:fs/promises";
 import { messageOf } from "../../base/message-of.ts";
 import type { StateBackup } from "../../cluster/consensus.ts";
+import { encryptState } from "../backup/encrypted-state.ts";
 import { plain, read } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
@@ -25,7 +25,7 @@ export const consensusRoutes = [
     group: "cluster",
     summary: "Back up the cluster state as one file",
     description:
-      "This is guacamole's own state, with its secrets: `GET /v1/backups` lists the backups of PostgreSQL. The header X-Guacamole-Index has its position in the log. The file contains the key of the cluster's certificate authority: keep it secret. 'guacamole recover restore' reads it.",
+      "This is guacamole's own state, with its secrets: `GET /v1/backups` lists the backups of PostgreSQL. The header X-Guacamole-Index has its position in the log. The file contains the key of the cluster's certificate authority. It is encrypted for the recovery keys that the header X-Guacamole-Recovery-Keys names. Without that header it is plain: keep it secret. 'guacamole recover restore' reads it.",
     produces: "application/octet-stream",
     isSecret: true,
     handle: async ({ ports }) => sendBackup(ports, await writeBackup(ports)),
@@ -47,23 +47,22 @@ async function writeBackup(ports: ApiPorts): Promise<StateBackup> {
   }
 }
 
-/**
- * Sends the backup file as the response. The file is unlinked as soon as it is open, so that nothing remains
- * on disk however the transfer ends.
- */
-function sendBackup(ports: ApiPorts, { path, term, index }: StateBackup): Response {
-  const file = openSync(path, "r");
-  unlinkSync(path);
-  const { size } = fstatSync(file);
-  const stream = Readable.toWeb(createReadStream("", { fd: file, autoClose: true }));
-  const name = `${ports.consensus()?.state.name ?? "cluster"}-${index}.backup`;
-  return new Response(stream as unknown as ReadableStream<Uint8Array>, {
+/** Sends the backup, encrypted for the spec's recovery keys if it has any. Nothing remains on disk. */
+async function sendBackup(ports: ApiPorts, { path, term, index }: StateBackup): Promise<Response> {
+  const snapshot = await readFile(path).finally(() => rm(path, { force: true }));
+  const { name, spec } = requireConsensus(ports).state;
+  const { publicKeys = [] } = spec.backups ?? {};
+  const encrypted =
+    publicKeys.length === 0
+      ? null
+      : await encryptState({ snapshot, sealedAtMs: ports.clock.wallMs() }, publicKeys);
+  return new Response(encrypted?.text ?? snapshot, {
     headers: {
       "content-type": "application/octet-stream",
-      "content-length": String(size),
-      "content-disposition": `attachment; filename="${name}"`,
+      "content-disposition": `attachment; filename="${name}-${index}.backup"`,
       "x-guacamole-term": String(term),
       "x-guacamole-index": String(index),
+      ...(encrypted === null ? {} : { "x-guacamole-recovery-keys": encrypted.keyIds.join() }),
     },
   });
 }

@@ -5,6 +5,7 @@ import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { OUTDATED_HAPROXY_NOTICE } from "../../cluster/status/haproxy-notice.ts";
 import { fromBackupCommand } from "../backup/from-backup-command.ts";
+import { readKeyFile } from "../backup/key-file.ts";
 import { clientCommand, type OutputFormat, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -121,13 +122,18 @@ function restoreCommand(ports: CliPorts) {
     )
     .argument("<file>", "the backup file")
     .requiredOption("--member <name>", "the member of the backup that this host becomes")
+    .option("--key <file>", "the recovery key's file, if the backup is encrypted; - for standard input")
     .option("--make-primary", "promote its PostgreSQL; commits that it has not received are lost")
-    .addHelpText("after", "\nExample:\n  guacamole recover restore /backup/guacamole.state --member m1")
-    .action(async (file, { member, makePrimary, output, ...pathOptions }) => {
+    .addHelpText(
+      "after",
+      "\nExample:\n  guacamole recover restore /backup/guacamole.state --member m1 --key orders.key",
+    )
+    .action(async (file, { member, key, makePrimary, output, ...pathOptions }) => {
       const request = {
         file,
         ...(await memberPathsOf(ports, pathOptions)),
         memberName: member,
+        ...(key === undefined ? {} : { keys: await readKeyFile(key) }),
         makePrimary: makePrimary === true,
       };
       const group = unwrap(await ports.recover.restore(request, ports.onChange));

@@ -54,6 +54,8 @@ export interface NewGroupRequest extends MemberPaths {
 
 export interface RestoreRequest extends NewGroupRequest {
   readonly file: string;
+  /** The secret recovery keys, one of which an encrypted file needs. Absent if none was given. */
+  readonly keys?: readonly string[];
   /** The name of the new member. */
   readonly memberName: string;
 }

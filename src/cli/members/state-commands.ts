@@ -29,6 +29,8 @@ interface BackupResult {
   readonly file: string;
   readonly index: number;
   readonly bytes: number;
+  /** The ids of the recovery keys that decrypt the file. Empty if the file is not encrypted. */
+  readonly recoveryKeys: readonly string[];
 }
 
 /** `guacamole backup-state` */
@@ -36,7 +38,7 @@ export function backupStateCommand(ports: CliPorts) {
   return clientCommand("backup-state")
     .summary("back up guacamole's cluster state to a file")
     .description(
-      "Writes the cluster state to a file: members, settings, the primary, hashes of tokens. It does not contain PostgreSQL's data. It contains the key of the cluster's CA: keep the file secret.",
+      "Writes the cluster state to a file: members, settings, the primary, hashes of tokens. It does not contain PostgreSQL's data. It contains the key of the cluster's CA, so it is encrypted for the recovery keys of 'guacamole backup key', if there are any.",
     )
     .argument("<file>", "the file to write; only its owner can read it")
     .option("--force", "replace an existing file")
@@ -55,7 +57,8 @@ export function backupStateCommand(ports: CliPorts) {
       try {
         const { body, headers } = await client.transport.stream("/v1/backup", ports.interrupted);
         const bytes = await writeStreamTo(body, handle);
-        result = { file, index: Number(headers.get("x-guacamole-index") ?? 0), bytes };
+        const recoveryKeys = headers.get("x-guacamole-recovery-keys")?.split(",") ?? [];
+        result = { file, index: Number(headers.get("x-guacamole-index") ?? 0), bytes, recoveryKeys };
         await handle.sync();
         await handle.close();
         await rename(partialPath, file);
@@ -65,13 +68,16 @@ export function backupStateCommand(ports: CliPorts) {
         await rm(partialPath, { force: true });
         throw error;
       }
-      printResult(
-        ports,
-        options.output,
-        result,
-        ({ index, bytes }) => `${file}: the cluster state up to entry ${index}, ${renderBytes(bytes)}.\n`,
-      );
+      printResult(ports, options.output, result, renderBackup);
     });
+}
+
+function renderBackup({ file, index, bytes, recoveryKeys }: BackupResult): string {
+  const protection =
+    recoveryKeys.length === 0
+      ? "It is not encrypted, and contains the key of the cluster's CA. After 'guacamole backup key create', such files are encrypted."
+      : `It is encrypted for the recovery key ${recoveryKeys.join(" or ")}, which 'guacamole recover restore' needs as --key.`;
+  return `${file}: the cluster state up to entry ${index}, ${renderBytes(bytes)}.\n${protection}\n`;
 }
 
 async function createPartialFile(partialPath: string, file: string, isForced: boolean): Promise<FileHandle> {

@@ -1,9 +1,12 @@
 /** All hosts are lost with their disks. One command on a new host brings back the data, the spec, the tokens and the CA, with either tool. */
+
 import { expect } from "bun:test";
 import { appendFileSync, existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { BackupsDocument } from "../../../src/api/backup/backup-documents.ts";
+import { readKeyFile } from "../../../src/cli/backup/key-file.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
+import { openStateFile } from "../../../src/recovery/open-state-file.ts";
 import { BACKUP_TOOLS, commandOf, PGBACKREST } from "../../support/backup/backup-tools.ts";
 import {
   keyFileOf,
@@ -76,7 +79,10 @@ for (const tool of BACKUP_TOOLS) {
         before.spec = await life.command("spec", "export");
 
         const plain = join(life.cluster.root, "plain.state");
-        await life.command("backup-state", plain);
+        expect(await life.command("backup-state", plain)).toContain(id);
+        expect(readFileSync(plain, "utf8")).not.toContain("PRIVATE KEY");
+        const opened = await openStateFile(plain, await readKeyFile(keyFileOf(life)));
+        await Bun.write(plain, opened.ok ? opened.value : opened.error);
         const secrets = [SECRET, /PRIVATE KEY-----\\+n([\w+/]{40})/, /secretHash\\?":\\?"(\w{64})/].map(
           (each) => (typeof each === "string" ? each : (each.exec(readFileSync(plain, "utf8"))?.[1] ?? "")),
         );

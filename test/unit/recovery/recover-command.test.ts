@@ -1,4 +1,5 @@
 /** The offline tools on real directories: what they refuse, what they make, and that a group can be begun from it. */
+
 import { describe, expect, test } from "bun:test";
 import { X509Certificate } from "node:crypto";
 import {
@@ -13,6 +14,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { createSecretKey, encryptState, publicKeyOf } from "../../../src/api/backup/encrypted-state.ts";
 import type { Epoch, LogIndex, Term } from "../../../src/base/ids.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
@@ -320,6 +322,31 @@ describe("recover restore", () => {
       expect((await restore({ ...request, dataDir: from, memberName: "m2" })).ok).toBe(false);
       expect(stateIn(from)?.clusterId).toBe(CLUSTER);
       expect(readFileSync(backup)).toEqual(before);
+    }));
+
+  test("opens an encrypted file only with its key, and leaves no plain copy", () =>
+    inDirectory(async (directory) => {
+      const [from, to, file] = [join(directory, "old"), join(directory, "new"), join(directory, "state")];
+      for (const each of [from, to]) mkdirSync(each);
+      await stoppedMember(from);
+      const store = openStore(storePaths(from).database);
+      store.writeSnapshot(file);
+      store.close();
+      const [key, otherKey] = [await createSecretKey(), await createSecretKey()];
+      const state = { snapshot: readFileSync(file), sealedAtMs: 1 };
+      const { text, keyIds } = await encryptState(state, [publicKeyOf(key)]);
+      const attempt = (contents: string, ...keys: string[]) => {
+        writeFileSync(file, contents);
+        return restore({ file, keys, dataDir: to, memberName: "m2", makePrimary: false });
+      };
+      const refusal = (words: string) => ({ ok: false as const, error: expect.stringContaining(words) });
+      expect(await attempt(text)).toEqual(refusal(keyIds.join()));
+      expect(await attempt(text, otherKey)).toEqual(refusal("--key"));
+      expect(await attempt(text.replace('"ciphertext":"', "$&AAAA"), key)).toEqual(refusal(file));
+      expect(await attempt(text.slice(0, 200), key)).toEqual(refusal(file));
+      expect(readdirSync(to)).toEqual(["lock"]);
+      expect(unwrap(await attempt(text, otherKey, key)).memberName).toBe("m2");
+      expect(readdirSync(to)).not.toContain("from-backup.state");
     }));
 
   test("refuses a file that is no backup", () =>

@@ -216,7 +216,8 @@ describe("backup-state", () => {
     };
     serve();
     const { code, out } = await member.guacamole(["backup-state", file]);
-    expect([code, out]).toEqual([0, wording("cluster-state-up-to-entry", file, "41", "6 B")]);
+    expect(code).toBe(0);
+    expect(out).toContain(wording("cluster-state-up-to-entry", file, "41", "6 B"));
     expect(readFileSync(file, "utf8")).toBe("agreed");
     expect(statSync(file).mode & 0o777).toBe(0o600);
     serve();
