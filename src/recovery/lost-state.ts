@@ -3,6 +3,7 @@
  */
 
 import type { ClusterId, LogIndex, MemberId } from "../base/ids.ts";
+import { accept } from "../cluster/applied.ts";
 import { apply } from "../cluster/apply.ts";
 import type { Change, Command } from "../cluster/command.ts";
 import { encodeCommand } from "../cluster/command-codec.ts";
@@ -14,6 +15,7 @@ import { recoveryChange } from "../cluster/members/recover-group.ts";
 import { countDeclared } from "../cluster/roles/declared.ts";
 import type { TimelineLineage } from "../cluster/safety/epoch-state.ts";
 import { DEFAULT_SPEC } from "../cluster/spec/spec.ts";
+import { withSpecVersion } from "../cluster/spec/spec-history.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { MemberProcessOptions } from "../host/member-options.ts";
 import {
@@ -113,9 +115,12 @@ async function formCopy(
   });
   // A new cluster has this release's feature level. The command is refused if the original has it too.
   const change = { kind: "raise-feature-level", level: FEATURE_LEVEL } as const;
-  const { state: raised, error } = apply(original, { id: newId(), atMs: wallMs, by: "local", change });
+  const command: Command = { id: newId(), atMs: wallMs, by: "local", change };
+  const { state: raised, error } = apply(original, command);
   if (error !== undefined) throw error;
-  return copiedState(raised ?? original, { ...formed, ...copy });
+  const state = copiedState(raised ?? original, { ...formed, ...copy });
+  // The spec's history begins with this version, as in any new cluster.
+  return withSpecVersion(null, command, accept(state)).state ?? state;
 }
 
 /**

@@ -56,6 +56,18 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     );
   });
 
+  part("a copy for staging has a name and backups of its own", async (story) => {
+    await loseAll(story);
+    const m1 = story.host("m1");
+    const stanza = () => succeed(m1, "find /backup/pgbackrest/*/orders -printf '%p %C@\\n' | sort");
+    const before = await stanza();
+    await succeed(m1, "cp -p /root/orders.key /root/kept.key");
+    expect(await page.run("copy", m1)).toContain("'staging'");
+    await succeed(m1, "mv /root/kept.key /root/orders.key");
+    expect(await succeed(m1, "sudo -u postgres pgbackrest --stanza=staging info")).toContain("full backup");
+    expect(await stanza()).toBe(before);
+  });
+
   part("all hosts are lost, and the table comes back with the rows after the backup", async (story) => {
     await loseAll(story);
     const said = await page.run("recover", story.host("m1"));

@@ -124,7 +124,7 @@ for (const tool of BACKUP_TOOLS) {
           expect({ words, isRefused: exitCode !== 0, stderr }).toEqual({
             words,
             isRefused: true,
-            stderr: expect.stringMatching(words[0] === "spec" ? /generation/ : /--drill/),
+            stderr: expect.stringMatching(words[0] === "spec" ? /version|generation/ : /--drill/),
           });
         }
         writeFileSync(placeOf(life, "copy.yaml"), await life.command("spec", "export"));

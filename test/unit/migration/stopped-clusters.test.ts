@@ -15,7 +15,12 @@ import { DEFAULT_POOLER, UNCHOSEN_POOLER } from "../../../src/cluster/pooler/poo
 import { verifiedVersionsOf } from "../../../src/cluster/spec/spec-history.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { checkMigration, migrate } from "../../../src/main/migrate-command.ts";
-import { forceNewGroup, readBackup, restore } from "../../../src/recovery/recover-command.ts";
+import {
+  forceNewGroup,
+  readBackup,
+  readStateSnapshot,
+  restore,
+} from "../../../src/recovery/recover-command.ts";
 import { setAddresses } from "../../../src/recovery/set-address-command.ts";
 import { storePaths } from "../../../src/store/marker.ts";
 import { writeMemberTls } from "../../../src/store/member-files.ts";

@@ -2,11 +2,21 @@ import { expect, test } from "bun:test";
 import { describeUnconfirmed } from "../../../../src/api/monitoring/describe-unconfirmed.ts";
 import type { ClusterId } from "../../../../src/base/ids.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
-import { settingsForbiddenInDrill } from "../../../../src/cluster/backup/drill.ts";
+import {
+  DEFAULT_PGBACKREST_INVOCATION,
+  directoryArchiveCommands,
+  stanzaArchiveCommands,
+} from "../../../../src/cluster/backup/archive-setting.ts";
+import type { BackupTool } from "../../../../src/cluster/backup/backup-tool.ts";
+import { settingsForbiddenInDrill, withDrillSpec } from "../../../../src/cluster/backup/drill.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import type { Member } from "../../../../src/cluster/member.ts";
 import { recoveryChange } from "../../../../src/cluster/members/recover-group.ts";
-import { parametersOf } from "../../../../src/cluster/parameters/parameters.ts";
+import {
+  changedLayers,
+  type ParameterLayersChange,
+  parametersOf,
+} from "../../../../src/cluster/parameters/parameters.ts";
 import { type Link, NO_SITE_DECISIONS } from "../../../../src/cluster/site/link.ts";
 import type { ClusterSpec } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
@@ -89,6 +99,35 @@ test("a drill refuses each command that brings such a thing back", () => {
   for (const change of changes) expect(applied(DRILL, change).outcome).toEqual({ ok: false, code: "drill" });
   expect(applied(DRILL, withLayer({ work_mem: "8MB" })).outcome).toEqual({ ok: true });
 });
+
+const STORAGES: readonly BackupTool[] = [
+  { kind: "pg_basebackup", directory: "/staging/base", walDirectory: "/staging/wal" },
+  { kind: "pgbackrest", program: "pgbackrest", configFile: null, stanza: "staging", repository: null },
+];
+
+test.each([...STORAGES])(
+  "a drill with storage of its own has backups, and no other archive: $kind",
+  (ownStorage) => {
+    const drill = withDrillSpec({ ...DRILL, ownStorage });
+    const outcomeOf = (layers: ParameterLayersChange) => {
+      const parameters = changedLayers(drill.spec.postgres?.parameters ?? {}, layers, []);
+      const spec = { ...drill.spec, backups: { retention: { fullBackups: 1 } }, postgres: { parameters } };
+      return applied(drill, { kind: "change-spec", generation: drill.generation, spec }).outcome;
+    };
+    expect(outcomeOf({})).toEqual({ ok: true });
+    const afterUpgrade = { cluster: directoryArchiveCommands("/staging/wal/major-18") };
+    expect(outcomeOf(afterUpgrade).ok).toBe(ownStorage.kind === "pg_basebackup");
+    for (const layers of [
+      { cluster: directoryArchiveCommands("/backup/wal") },
+      { cluster: directoryArchiveCommands("/staging/wal/../../backup/wal") },
+      { cluster: stanzaArchiveCommands("orders", DEFAULT_PGBACKREST_INVOCATION) },
+      { cluster: { archive_command: null } },
+      { cluster: { archive_library: "basic_archive" } },
+      { primary: { archive_command: "cp %p /backup/wal" } },
+    ])
+      expect(outcomeOf(layers)).toEqual({ ok: false, code: "drill" });
+  },
+);
 
 test("any other cluster from a backup keeps its spec, and warns until tokens and retention are looked at", () => {
   const state = fromBackup({});

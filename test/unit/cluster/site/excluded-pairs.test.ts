@@ -185,7 +185,7 @@ const TRIES: Readonly<Record<string, readonly [Try, Try]>> = {
       expect(refusal(writer, follow(SOURCE))).toBe("already-initialized");
     },
   ],
-  "a site link, an archive, backups or subscriptions | a disaster recovery drill": [
+  "a site link, another archive or subscriptions | a disaster recovery drill": [
     () => {
       const drill = asDrill(serving);
       const archiving = respec(drill, { postgres: { parameters: { cluster: { archive_mode: "on" } } } });
