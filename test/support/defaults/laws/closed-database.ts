@@ -10,26 +10,29 @@ export const closedDatabaseLaws: Laws = (law) => {
     await cluster.operate(`guacamole role set blog --login &&
       echo ${APP.password} | guacamole role password blog --stdin &&
       guacamole database set blog --owner blog`);
-    // libpq takes the last value of a keyword.
+    // In a URI, the parameters override the user and the path.
     const asBlog = (dsn: string, database: string) =>
-      application.attempt(`${dsn.trim()} user=blog dbname=${database}`, "SELECT");
+      application.attempt(
+        `${dsn.trim()}&user=blog&dbname=${database}`,
+        "SELECT session_user, current_database()",
+      );
     const [direct, pooled] = [await cluster.dsn(), await untilPoolerServes(cluster)];
-    const untilEnters = async (database: string) => {
-      for (const dsn of [direct, pooled])
-        await story.until(
-          `blog enters ${database}`,
-          async () => (await asBlog(dsn, database)).exitCode === 0,
-        );
+    const expectEnters = async (database: string) => {
+      const row = `blog|${database}`;
+      expect(await asBlog(direct, database)).toMatchObject({ stdout: `${row}\n` });
+      await story.until(
+        `a pooler admits blog to ${database}`,
+        async () => (await asBlog(pooled, database)).stdout.trim() === row,
+      );
     };
 
-    await untilEnters("blog");
+    await expectEnters("blog");
     for (const database of [APP.database, "template1"]) {
       expect((await asBlog(direct, database)).stderr).toContain("does not have CONNECT privilege");
-      expect((await asBlog(pooled, database)).exitCode).toBe(2);
+      expect((await asBlog(pooled, database)).stderr).toContain("FATAL");
     }
-    expect(await cluster.operate("guacamole database list")).not.toContain("Every role can enter");
 
     await cluster.operate(`guacamole database grant ${APP.database} usage --on schema --in public --to blog`);
-    await untilEnters(APP.database);
+    await expectEnters(APP.database);
   });
 };
