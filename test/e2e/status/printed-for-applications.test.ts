@@ -153,6 +153,21 @@ describeLife(
       },
     );
 
+    part("the string gets in where the rules admit its client only without TLS", async (life) => {
+      for (const rules of [
+        "hostnossl all all all scram-sha-256",
+        "hostssl all all all cert\nhost all all all scram-sha-256",
+      ]) {
+        await life.command("hba", "set", "--file", writeRules(life, rules));
+        for (const way of [[], toServer()]) {
+          const { text, notices } = await dsn(life, ...way);
+          expect(await psql(life, text, "SELECT user")).toBe(APP.user);
+          expect(notices).toContain("only without");
+        }
+      }
+      await life.command("hba", "set", "--file", writeRules(life));
+    });
+
     part("a rotated role gets a login that works, with the role's pool mode", async (life) => {
       const rotate = async () => JSON.parse(await life.command("role", "rotate", APP.user, "-o", "json"));
       const loginWith = async (password: string) =>
@@ -201,9 +216,9 @@ describeLife(
   whyNoHaproxy ?? whyNoPgBouncer() ?? whyNoLibPq ?? NODE_POSTGRES.refusal,
 );
 
-/** Writes rules that require TLS, as on a production cluster. @returns the file's path. */
-function writeRules({ cluster }: ClusterLife): string {
+/** Writes rules, which by default require TLS. @returns the file's path. */
+function writeRules({ cluster }: ClusterLife, hostRules = "hostssl all all all scram-sha-256"): string {
   const file = join(cluster.root, "rules.conf");
-  writeFileSync(file, "local all all peer\nhostssl all all all scram-sha-256\n");
+  writeFileSync(file, `local all all peer\n${hostRules}\n`);
   return file;
 }
