@@ -27,7 +27,9 @@ export const closedDatabaseLaws: Laws = (law) => {
     };
 
     await expectEnters("blog");
-    for (const database of [APP.database, "template1"]) {
+    // An adopted server keeps its open template.
+    if (cluster.hasAdoptedRules) expect((await asBlog(direct, "template1")).exitCode).toBe(0);
+    for (const database of cluster.hasAdoptedRules ? [APP.database] : [APP.database, "template1"]) {
       expect((await asBlog(direct, database)).stderr).toContain("does not have CONNECT privilege");
       expect((await asBlog(pooled, database)).stderr).toContain("FATAL");
     }
