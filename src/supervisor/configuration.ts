@@ -70,6 +70,7 @@ import { TlsFiles } from "./identity/tls-files.ts";
 import { readJson, readJsonOrWarn } from "./json-file.ts";
 import { ManagedFiles } from "./managed-files.ts";
 import { BaseFile } from "./parameters/base-file.ts";
+import { fallbackParametersOf } from "./parameters/fallback-parameters.ts";
 import {
   effectiveSettings,
   hasRuleSinceStart,
@@ -290,10 +291,7 @@ export class Configuration {
   useLastStartedParameters(): boolean {
     const parameters = this.#readLastStartedParameters();
     if (parameters === null || JSON.stringify(parameters) === this.desiredParametersJson) return false;
-    // If archiving is to be off, it stays off. No start fails because archiving is off, and a disaster
-    // recovery drill must not get back the archiving with which this host ran before.
-    const isArchivingOff = this.effective?.parameters?.["archive_mode"] === "off";
-    this.#fallback = { parameters: isArchivingOff ? { ...parameters, archive_mode: "off" } : parameters };
+    this.#fallback = { parameters: fallbackParametersOf(parameters, this.effective?.parameters ?? {}) };
     this.apply();
     return true;
   }

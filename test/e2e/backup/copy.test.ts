@@ -1,10 +1,20 @@
 /** A copy for staging, with backups of its own. Its hosts have the original's guacamole.toml, and may write to the original's storage. */
 import { expect } from "bun:test";
-import { readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  appendFileSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import type { BackupsDocument } from "../../../src/api/backup/backup-documents.ts";
 import { defined } from "../../../src/base/assert.ts";
+import { REPLICATION_ROLE } from "../../../src/cluster/hba/hba-own.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
+import { VERIFIER_QUERY } from "../../../src/postgres/member-password.ts";
 import { archiveOf, BACKUP_TOOLS, makeOwned, PGBACKREST } from "../../support/backup/backup-tools.ts";
 import {
   keyFileOf,
@@ -39,7 +49,7 @@ for (const tool of BACKUP_TOOLS) {
         .map((name) => `${root}/${name} ${statSync(join(root, name)).ctimeMs}`)
         .sort(),
     );
-  const original = { files: [] as readonly string[], secrets: [] as readonly string[] };
+  const original = { verifier: "", files: [] as readonly string[], secrets: [] as readonly string[] };
 
   describeLife(
     `a copy with backups of its own, by ${tool.name}`,
@@ -54,6 +64,9 @@ for (const tool of BACKUP_TOOLS) {
         await life.command("backup", "set", ...archiveOptionOf(life), "--keep-full", "1", "--restart");
         await life.untilWhole();
         await life.sql(host, "create table ledger (entry int)");
+        await life.sql(host, `alter role ${REPLICATION_ROLE} password 'of the original'`);
+        original.verifier = await life.sql(host, VERIFIER_QUERY);
+        expect(original.verifier).toStartWith("SCRAM");
         const state = await plainStateOf(life);
         original.secrets = [
           /PRIVATE KEY-----\\+n[\w+/]{64}\\+n([\w+/]{40})/,
@@ -90,7 +103,10 @@ for (const tool of BACKUP_TOOLS) {
 
       part("has the data, none of the original's secrets, and grows to three members", async (life) => {
         const host = hostOf(life);
-        const place = isStanza ? "staging" : makeOwned(placeOf(life, "staging"));
+        const directory = makeOwned(placeOf(life, "staging"));
+        if (isStanza)
+          appendFileSync(placeOf(life, "pgbackrest.conf"), `[staging]\nrepo1-path=${directory}\n`);
+        const place = isStanza ? "staging" : directory;
         const copy = await recovered(life, host, "--drill", "--name", "staging", "--own-backups", place);
         expect(copy.cluster).toBe("staging");
         const state = await plainStateOf(life);
@@ -110,6 +126,7 @@ for (const tool of BACKUP_TOOLS) {
         await life.seen("all have joined", ({ members }) => members.length === 3);
         await life.untilWhole();
         expect(await life.sql(life.cluster.member("m3"), ROWS)).toBe("1");
+        expect(await life.sql(host, VERIFIER_QUERY)).not.toBe(original.verifier);
       });
 
       part("cannot be turned towards the original's archive", async (life) => {
@@ -154,6 +171,25 @@ for (const tool of BACKUP_TOOLS) {
           expect(filesOf(life)).toEqual([...original.files]);
         },
       );
+
+      part("is recovered from its own backups as the same copy", async (life) => {
+        const [host, directory] = [hostOf(life), placeOf(life, "staging")];
+        rmSync(keyFileOf(life));
+        await life.command("backup", "key", "create", keyFileOf(life));
+        await tool.backUp(life);
+        const authority = await life.command("certificates", "ca");
+        await writeArchived(life);
+        await wipe(life, life.cluster.members);
+        const config = readFileSync(host.configPath, "utf8")
+          .replace('stanza = "orders"', 'stanza = "staging"')
+          .replace(placeOf(life, "backups"), `${directory}/${readdirSync(directory)[0]}/base`);
+        writeFileSync(host.configPath, config);
+        await life.cluster.start(host);
+        expect(await recovered(life, host)).toMatchObject({ cluster: "staging", isDrill: true });
+        expect(await life.command("certificates", "ca")).toBe(authority);
+        expect(await life.sql(host, ROWS)).toBe("1,2,3");
+        expect(filesOf(life)).toEqual([...original.files]);
+      });
     },
     tool.refusal,
   );
