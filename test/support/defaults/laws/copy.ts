@@ -65,9 +65,9 @@ export const copyLaws: Laws = (law) => {
         401, 200,
       ]);
 
-      const { memberCertificateFile, memberKeyFile } = statePaths(host.dataDirectory);
-      copyFileSync(memberKeyFile, `${files}.key`);
-      const asMember = `user=${REPLICATION_ROLE} replication=true sslcert=${memberCertificateFile} sslkey=${files}.key`;
+      const { certificateFile, keyFile } = statePaths(host.dataDirectory);
+      copyFileSync(keyFile, `${files}.key`);
+      const asMember = `user=${REPLICATION_ROLE} replication=true sslcert=${certificateFile} sslkey=${files}.key`;
       expect(await admitting(cluster, both, `${asMember} password=${passwordOf(host)}`)).toEqual([host]);
       // The original asks for that password only if it trusts other CAs too.
       expect(passwordOf(host)).not.toBe(passwordOf(original));
