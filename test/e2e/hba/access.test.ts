@@ -87,7 +87,8 @@ describeLife(
         "CREATE DATABASE guest",
       ])
         await life.sql(primary, sql);
-      expect(connect(primary, "app", "app")).toBe("in");
+      expect(connect(primary, "app", "app", true)).toBe("in");
+      expect(connect(primary, "app", "app")).toBe("no-rule");
       const shown = JSON.parse(
         (await life.ask(primary, "hba", "show", "--output", "json")).stdout,
       ) as HbaDocument;
@@ -118,18 +119,21 @@ describeLife(
       const hba = JSON.parse(set.stdout) as HbaDocument;
       expect(hba.members.map(({ state }) => state)).toEqual(["in-force", "in-force", "in-force"]);
       expect(hba.tried.map(({ isGood }) => isGood)).toEqual([true, true, true]);
-      await life.until("the primary has read them", async () => connect(primary, "app", "app") === "no-rule");
+      await life.until(
+        "the primary has read them",
+        async () => connect(primary, "reports", "app") === "reject",
+      );
       expect(connect(primary, "app", "app", true)).toBe("in");
-      expect(connect(primary, "reports", "app")).toBe("reject");
+      expect(connect(primary, "app", "app")).toBe("no-rule");
       expect(connect(primary, "guest", "guest")).toBe("in");
       expect(connect(primary, "guest", "app")).toBe("no-rule");
       for (const standby of standbys) {
         await life.until(
           `${standby.name} has read them`,
-          async () => connect(standby, "app", "app") === "no-rule",
+          async () => connect(standby, "reports", "app") === "in",
         );
         expect(connect(standby, "app", "app", true)).toBe("in");
-        expect(connect(standby, "reports", "app")).toBe("in");
+        expect(connect(standby, "app", "app")).toBe("no-rule");
       }
     });
 
@@ -272,7 +276,8 @@ describeLife(
     part("the defaults can be restored", async (life) => {
       const primary = await life.primary();
       expect(await life.ask(primary, "hba", "reset")).toMatchObject({ exitCode: 0 });
-      await life.until("they are back", async () => connect(primary, "app", "app") === "in");
+      await life.until("they are back", async () => connect(primary, "guest", "app", true) === "in");
+      expect(connect(primary, "app", "app")).toBe("no-rule");
       await life.expectNothingLost();
     });
   },
