@@ -66,7 +66,7 @@ function tlsNoticeFor(request: ConnectionRequest): string | null {
     return `This string turns TLS off, because the pg_hba.conf rules admit this client only without it (rule ${tls.rule}).`;
   const cause = `Rule ${tls.rule} of pg_hba.conf may admit some clients only without TLS`;
   return sslModeOf(request) === undefined
-    ? `${cause}, so this string also accepts a server without TLS. If 'guacamole hba explain --ssl' admits your client, add --ca-file.`
+    ? `${cause}, so this string also accepts a server without TLS. If the rules admit your client with TLS, add --ca-file.`
     : `${cause}. This string requires TLS, so such a client needs sslmode=disable instead.`;
 }
 
