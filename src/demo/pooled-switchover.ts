@@ -25,6 +25,8 @@ export interface PooledSwitchover {
   readonly lost: number;
   /** The URI with which the clients have connected to the pooler. */
   readonly uri: string;
+  /** It is no part of the URI, which would bring it into the shell's history. */
+  readonly password: string;
 }
 
 const CLIENTS = 4;
@@ -78,7 +80,8 @@ export async function runPooledSwitchover({
       longestWaitMs: Math.round(clients.longestInsertMs),
       acknowledged: clients.acknowledged.length,
       lost: (await clients.findMissingRows()).length,
-      uri: `postgresql://${ROLE_AND_DATABASE_NAME}:${login.password}@${pooler.host}:${pooler.port}/${ROLE_AND_DATABASE_NAME}?sslmode=require`,
+      uri: `postgresql://${ROLE_AND_DATABASE_NAME}@${pooler.host}:${pooler.port}/${ROLE_AND_DATABASE_NAME}?sslmode=require`,
+      password: login.password,
     };
     print(describePooledSwitchover(result));
     return result;

@@ -358,12 +358,13 @@ class Demo {
       [...this.#ports.selfCommand, name, "--socket", socket]
         .map((word) => (/^[\w./-]+$/.test(word) ? word : quoteForShell(word)))
         .join(" ");
+    const pooled = this.#pooledSwitchover;
     return [
       "The cluster is left running:",
       `  console    ${await this.#cluster.consoleLink(primary)} (works once, for 5 minutes)`,
       `  new link   ${command("console")}`,
       `  psql       ${psqlIn(this.#cluster.binDirectory)} -h ${primary.socketDirectory} -p ${primary.postgresPort} -U postgres${userNote}`,
-      ...(this.#pooledSwitchover === null ? [] : [`  pooler     ${this.#pooledSwitchover.uri}`]),
+      ...(pooled === null ? [] : [`  pooler     ${pooled.uri} (password ${pooled.password})`]),
       `  API        https://127.0.0.1:${primary.apiPort}/v1/cluster`,
       `  Swagger    https://127.0.0.1:${primary.apiPort}/swagger (the certificate is the cluster's own)`,
       `  CA         ${join(primary.directory, "member", "tls", "ca.crt")}`,

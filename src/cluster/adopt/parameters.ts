@@ -251,7 +251,7 @@ function warningsOf(host: HostWithServer, adoptedParameters: ParameterLayers): r
 function widerListenObstacle(host: AdoptionHost, primary: HostWithServer): readonly string[] {
   const { own } = host.facts;
   if (own === undefined || own.isListenChosen === true) return [];
-  const { port = "", listen_addresses: planned = "" } = own.primary;
+  const { listen_addresses: planned = "" } = own.primary;
   const narrower = [{ ...host, server: serverOn(host) }, primary].find(({ server }) => {
     const before = server === null ? ["*"] : listOn(server, "listen_addresses");
     const needed = planned === "*" ? ["0.0.0.0", "::"] : [planned];
@@ -259,8 +259,8 @@ function widerListenObstacle(host: AdoptionHost, primary: HostWithServer): reado
   });
   if (narrower?.server == null) return [];
   const before = valueOn(narrower.server, "listen_addresses") || "no address";
-  const advertised = host.member.postgresAddress.replace(/\d+$/, port);
-  const everywhere = `${planned}:${port}`;
+  const advertised = host.member.postgresAddress;
+  const everywhere = advertised.replace(/^.*:/, `${planned}:`);
   return [
     `PostgreSQL on ${host.member.name} would listen on all addresses, but the server on ${narrower.member.name} listens on ${before}, and its pg_hba.conf rules may rely on that. Write listen = "${advertised}" under [postgres] in the guacamole.toml of ${host.member.name}, and restart guacamole there. If a firewall or the rules keep strangers out, listen = "${everywhere}" opens all addresses, localhost too.`,
   ];

@@ -13,6 +13,7 @@ import { isolatedStandbyLaws } from "./laws/isolated-standby.ts";
 import type { Laws } from "./laws/law.ts";
 import { pooledSessionLaws } from "./laws/pooled-session.ts";
 import { printedStringLaws } from "./laws/printed-string.ts";
+import { remoteSuperuserLaws } from "./laws/remote-superuser.ts";
 import { requiredTlsLaws } from "./laws/required-tls.ts";
 import { revokedJoinTokenLaws } from "./laws/strange-hosts.ts";
 import { undoLaws } from "./laws/undo.ts";
@@ -26,6 +27,7 @@ const LAWS: readonly Laws[] = [
   isolatedStandbyLaws,
   isolatedPrimaryLaws,
   revokedJoinTokenLaws,
+  remoteSuperuserLaws,
   undoLaws,
 ];
 

@@ -37,17 +37,36 @@ async function expectAsynchronousServerRefused(hosts: LocalHosts): Promise<void>
   expect((await hosts.now()).reign).toBeNull();
 }
 
+/** The servers listen on one address each, and their rules admit everybody who reaches that. */
+async function expectWiderListeningRefused(hosts: LocalHosts): Promise<void> {
+  const { stdout, exitCode } = await hosts.ask(hosts.cluster.member("m1"), "adopt", "m1", "--dry-run");
+  expect(exitCode).toBe(3);
+  for (const { host, postgresPort } of hosts.cluster.members)
+    expect(stdout).toContain(`listen = "${host.address}:${postgresPort}"`);
+
+  hosts.editFiles((text) => text.replace(/^advertise( = .*\nsocket-dir)/m, "listen$1"));
+  for (const member of hosts.cluster.members) await hosts.cluster.killMemberProcess(member);
+  await hosts.startMembers();
+}
+
+function untilServersAreFound(hosts: LocalHosts): Promise<void> {
+  return hosts.until("the members have found both servers", async () => {
+    const { stdout } = await hosts.ask(hosts.cluster.member("m1"), "adopt", "m1", "--dry-run");
+    return stdout.includes(wording("servers-its-standby-is-taken-over"));
+  });
+}
+
 export const BY_ADOPTION: Route<LocalHosts> = {
   title: "from adopt, which refuses the server until it has a synchronous standby",
   refusal: LocalHosts.refusal(),
   make: () => new LocalHosts(),
   async setUp(hosts) {
     await startPlainServers(hosts);
+    hosts.editFiles((text) => text.replace(/^listen( = .*\nsocket-dir)/m, "advertise$1"));
     await hosts.formByCommands();
-    await hosts.until("the members have found both servers", async () => {
-      const { stdout } = await hosts.ask(hosts.cluster.member("m1"), "adopt", "m1", "--dry-run");
-      return stdout.includes(wording("servers-its-standby-is-taken-over"));
-    });
+    await untilServersAreFound(hosts);
+    await expectWiderListeningRefused(hosts);
+    await untilServersAreFound(hosts);
     await expectAsynchronousServerRefused(hosts);
 
     await hosts.on(
