@@ -188,7 +188,8 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     async (story) => {
       const [m1, client] = [story.host("m1"), story.host("client")];
       const said = await page.inline("guacamole break-glass request", m1);
-      const psql = `${/^\s*(PGPASSWORD=.*)$/m.exec(said)?.[1]} -XAtwc 'SHOW is_superuser'`;
+      const [password, command] = [/password +(\S+)/, /^\s*(psql .*)$/m].map((each) => each.exec(said)?.[1]);
+      const psql = `PGPASSWORD='${password}' ${command} -XAtwc 'SHOW is_superuser'`;
       expect(await succeed(client, psql)).toBe("on\n");
       const [{ id }] = JSON.parse(await m1.succeed("guacamole", "break-glass", "list", "-o", "json"));
       await succeed(m1, `guacamole break-glass revoke ${id.slice(0, 4)}`);
