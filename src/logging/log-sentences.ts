@@ -104,6 +104,7 @@ const SENTENCES = Object.entries({
     "A TLS certificate could not be renewed or loaded.",
   "identity.no-keys": "The signing keys of the identity provider {provider} could not be fetched.",
   "hook.failed": "The hook {hook} failed.",
+  "notify.lost": "A receiver refused a notification but accepted a later one, so it is not sent again.",
   "(notify.failed|syslog-away|manager.not-told)": "A message to a webhook, hook, syslog or systemd failed.",
   "log.dropped": "{lines} log lines were dropped, because they came faster than they were read.",
   "pooler.ended": "PgBouncer has exited, and is restarted.",

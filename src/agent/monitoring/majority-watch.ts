@@ -41,9 +41,9 @@ export class MajorityWatch extends LoopBase<MajorityWatchOptions> implements Sid
   #saved = this.#load();
   #differsSinceMs: ReadonlyMap<string, number> = new Map();
 
-  /** Returns the oldest notification that this receiver has not accepted yet, or null if there is none. */
-  nextPendingFor(id: string): Notification | null {
-    return this.#saved.waiting.find(({ receiverId }) => receiverId === id)?.notification ?? null;
+  /** Returns the notifications that this receiver has not accepted yet, oldest first. */
+  waitingFor(id: string): readonly Notification[] {
+    return this.#saved.waiting.filter(({ receiverId }) => receiverId === id).map((each) => each.notification);
   }
 
   recordSent(id: string, sent: Notification): void {

@@ -16,6 +16,11 @@ export interface NotificationBuilder {
 /** The result of one attempt to deliver a notification. */
 export interface DeliveryResult {
   readonly isOk: boolean;
+  /**
+   * Set if the receiver gave no answer, or answered that it takes no requests now. Any other failure may be a
+   * refusal of this one notification.
+   */
+  readonly isUnavailable?: true;
   /** A description of the result, for the log and for `guacamole status`. */
   readonly detail: string;
   /**

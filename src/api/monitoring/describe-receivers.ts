@@ -18,7 +18,7 @@ export function describeFailingReceivers(snapshot: ClusterSnapshot): Warning[] {
       about: id,
       reporters,
       text: `Notifications from ${reporters.join(", ")} do not reach ${receiverName}: ${reportsOfReceiver[0]?.problem}.`,
-      hint: "They are queued until the receiver accepts them. 'guacamole notify test' shows its response to each host.",
+      hint: "They are queued until the receiver accepts one. 'guacamole notify test' shows its response to each host.",
     };
   });
 }

@@ -89,15 +89,16 @@ export function notificationOf(
   const cluster = state.name;
   const sender = memberById(state, selfId);
   const { name, at, message, fields } = describeEvent({ ...event, id: 0 });
-  const { text: _text, hint: hintField, ...otherFields } = fields;
+  const { text: warningText, hint: hintField, ...otherFields } = fields;
   const severity = severityOf(event);
-  const code = warningCodeOf(event);
+  // The test has a link too, because some firewalls refuse a request that contains a URL.
+  const code = name === "notifications.test" ? "notifications-failing" : warningCodeOf(event);
   const isHaproxyOutdated = state.reign !== null && MEMBERSHIP_EVENTS.has(name);
   const hint = typeof hintField === "string" ? hintField : isHaproxyOutdated ? OUTDATED_HAPROXY_NOTICE : null;
   const link = code === null || sender === undefined ? null : remedyLink(sender.apiAddress, code);
   const lines =
     name === "warning.ended"
-      ? [`[${cluster}] resolved, ${message}`]
+      ? [`[${cluster}] resolved: ${warningText}`]
       : [`[${cluster}] ${severity}: ${message}`, hint, link];
   const text = lines.flatMap((line) => line?.replace(/\p{Cc}+/gu, " ") ?? []).join("\n");
   return { id, name, at, cluster, severity, message, hint, link, details: otherFields, text };
@@ -124,7 +125,8 @@ function severityOf(event: ClusterEvent): Severity {
   const { name, fields } = event;
   const code = warningCodeOf(event);
   if (code !== null) return WARNINGS[code].severity;
-  if (isWarning(event) || name === "notifications.lost") return "warning";
+  if (name === "notifications.lost") return fields["severity"] === "critical" ? "critical" : "warning";
+  if (isWarning(event)) return "warning";
   if (name === "primary.fenced" && fields["reason"] === "switchover") return "info";
   return DEFAULT_EVENT_SEVERITIES.get(name) ?? "info";
 }

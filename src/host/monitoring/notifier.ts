@@ -74,7 +74,10 @@ export class Notifier {
       name: "notifications.test",
       atMs: clock.wallMs(),
       message: `a test from ${member}`,
-      fields: { member },
+      fields: {
+        member,
+        hint: "Nothing is wrong: 'guacamole notify test' sent this, with a hint and a link as in a warning.",
+      },
     };
     const notification = notificationOf(newId(), snapshotOf(this.#self), event);
     return Promise.all(

@@ -19,6 +19,8 @@ const SECRET_FORMAT = /^(?:whsec_)?([A-Za-z0-9+/]{32,86}={0,2})$/;
 /** Two secrets are allowed, so that the old and the new one both sign during a rotation. */
 const SECRETS_MAX = 2;
 const REPORTED_BODY_CHARACTERS_MAX = 200;
+/** The statuses with which a server or its proxy says that it is busy or down, whatever the request contains. */
+const UNAVAILABLE_STATUSES: ReadonlySet<number> = new Set([408, 429, 502, 503, 504]);
 
 interface WebhookFiles {
   readonly secrets: readonly Buffer[];
@@ -35,7 +37,7 @@ export function webhook(config: WebhookConfig, clock: Clock): Receiver {
     kind: "webhook",
     async send(notification, stopSignal) {
       const files = readWebhookFiles(config);
-      if (!files.ok) return { isOk: false, detail: files.error };
+      if (!files.ok) return { isOk: false, isUnavailable: true, detail: files.error };
       return post(config.url, files.value, notification, clock.wallMs(), stopSignal);
     },
   };
@@ -105,6 +107,7 @@ async function post(
     const { kind, cause, why } = answer.error;
     return {
       isOk: false,
+      isUnavailable: true,
       detail: kind === "timeout" ? why : why.replace(cause, `the request failed (${cause})`),
     };
   }
@@ -116,6 +119,7 @@ async function post(
   return {
     isOk,
     detail,
+    ...(UNAVAILABLE_STATUSES.has(status) ? { isUnavailable: true } : {}),
     ...(responseText === ""
       ? {}
       : { body: responseText.slice(0, REPORTED_BODY_CHARACTERS_MAX).toWellFormed() }),

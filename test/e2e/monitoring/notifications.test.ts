@@ -34,6 +34,10 @@ describeLife("three members with a webhook", makeNotifyingCluster, (part) => {
     await life.bringUp("orders");
     await life.startWriting();
     expect((await life.command("notify", "test")).match(/webhook +accepted +HTTP 204/g)).toHaveLength(3);
+    expect(receiver.accepted.find(({ name }) => name === "notifications.test")).toMatchObject({
+      hint: expect.any(String),
+      link: expect.stringMatching(/^https:.*remedies#/),
+    });
     receiver.answer = () => new Response("no such channel", { status: 404 });
     const refused = await life.ask(life.cluster.member("m1"), "notify", "test", "m2");
     expect(refused).toMatchObject({

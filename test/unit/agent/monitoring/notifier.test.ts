@@ -31,6 +31,7 @@ let clock: CountingClock;
 let cluster: WatchedCluster;
 let directory: string;
 let accepted: (Notification & { readonly from: string })[];
+let answerTo: (notification: Notification) => "accepts" | "refuses" | "is-down";
 const failing = new Set<string>();
 const running = new Map<string, () => Promise<void>>();
 
@@ -39,6 +40,7 @@ beforeEach(() => {
   cluster = new WatchedCluster(clock);
   directory = mkdtempSync(join(tmpdir(), "guacamole-notifier-"));
   accepted = [];
+  answerTo = () => "accepts";
   failing.clear();
 });
 
@@ -63,8 +65,10 @@ function start(from: string): void {
     notificationBuilder: wording,
   });
   const send = async (notification: Notification) => {
-    if (!failing.has(from)) accepted.push({ ...notification, from });
-    return { isOk: !failing.has(from), detail: "HTTP 503" };
+    const answer = failing.has(from) ? "is-down" : answerTo(notification);
+    if (answer === "is-down") return { isOk: false, isUnavailable: true, detail: "HTTP 503" } as const;
+    if (answer === "accepts") accepted.push({ ...notification, from });
+    return { isOk: answer === "accepts", detail: "HTTP 403" };
   };
   const loop = new DeliveryLoop({
     ...watcher,
@@ -134,6 +138,111 @@ test("a host that does not reach the receiver is passed over, and if none does t
   expect([accepted.map(({ details }) => details["reason"]), warnings()]).toEqual([["a", "b", "c"], []]);
 });
 
+/** Starts a sender, and queues one notification for each reason. */
+async function queue(...reasons: readonly string[]): Promise<void> {
+  start("m1");
+  await cluster.pass(2);
+  for (const reason of reasons) {
+    pause(reason);
+    // A cluster holds only a few pauses at a time.
+    cluster.state = { ...cluster.state, pauses: [] };
+  }
+}
+
+const refusesBad: typeof answerTo = ({ details }) => (String(details["reason"]).startsWith("bad") ? "refuses" : "accepts");
+
+test("refused notifications hold up a later one for a minute, and are then reported as lost", async () => {
+  answerTo = refusesBad;
+  await queue(...Array.from({ length: 30 }, (_, index) => `bad${index}`), "a", "b");
+  await cluster.pass(55);
+  expect(told()).toEqual([]);
+  await cluster.pass(15);
+  expect(told()).toEqual(["m1 a", "m1 notifications.lost", "m1 b"]);
+  expect(accepted[1]).toMatchObject({ severity: "warning", link: null, details: { count: 30 } });
+  expect(accepted[1]?.message).toEndWith(": failover.paused");
+  expect(cluster.state.deliveries).toEqual([{ receiverId: ID, eventId: 32 }]);
+});
+
+test("a refused notification is kept until a later one is accepted", async () => {
+  answerTo = refusesBad;
+  await queue("bad");
+  await cluster.pass(600);
+  answerTo = () => "accepts";
+  await cluster.pass(31);
+  expect(told()).toEqual(["m1 bad"]);
+});
+
+test("a receiver that refuses the report of a loss still gets what follows, once", async () => {
+  answerTo = (each) => (each.name === "notifications.lost" ? "refuses" : refusesBad(each));
+  await queue("bad", "a", "b");
+  await cluster.pass(300);
+  expect(told()).toEqual(["m1 a", "m1 b"]);
+});
+
+test("a receiver that refuses everything is not flooded, and loses nothing", async () => {
+  const reasons = Array.from({ length: 50 }, (_, index) => `r${index}`);
+  let attempts = 0;
+  answerTo = () => {
+    attempts += 1;
+    return "refuses";
+  };
+  await queue(...reasons);
+  await cluster.pass(600);
+  expect(attempts).toBeLessThan(100);
+  answerTo = () => "accepts";
+  await cluster.pass(35);
+  expect(told()).toEqual(reasons.map((reason) => `m1 ${reason}`));
+});
+
+test("a later notification that was refused in an outage gets another turn", async () => {
+  answerTo = () => "refuses";
+  await queue("bad1", "bad2", "a");
+  await cluster.pass(200);
+  answerTo = refusesBad;
+  await cluster.pass(65);
+  expect(told()).toEqual(["m1 a", "m1 notifications.lost"]);
+});
+
+test("a receiver that is down is offered only the oldest notification", async () => {
+  const offered = new Set<unknown>();
+  answerTo = ({ details }) => {
+    offered.add(details["reason"]);
+    return "is-down";
+  };
+  await queue("a", "b");
+  await cluster.pass(600);
+  expect([...offered]).toEqual(["a"]);
+});
+
+test("a receiver that recovers between two attempts loses nothing, and hears the newest last", async () => {
+  answerTo = ({ details }) => (details["reason"] === "c" || accepted.length > 0 ? "accepts" : "refuses");
+  await queue("a", "b", "c");
+  await cluster.pass(70);
+  expect(told()).toEqual(["m1 c", "m1 a", "m1 b", "m1 c"]);
+});
+
+test("a receiver that goes down during the last attempt loses nothing", async () => {
+  answerTo = (each) => (accepted.length > 0 ? "is-down" : refusesBad(each));
+  await queue("bad", "a");
+  await cluster.pass(200);
+  answerTo = () => "accepts";
+  await cluster.pass(35);
+  expect(told()).toEqual(["m1 a", "m1 bad", "m1 a"]);
+});
+
+test("a refused notification of a lost majority silences nothing, and its loss is critical", async () => {
+  answerTo = ({ link }) => (link === null ? "accepts" : "refuses");
+  await queue();
+  cluster.leader = null;
+  await cluster.pass(15);
+  cluster.leader = "m2";
+  pause("a");
+  await cluster.pass(90);
+  expect(told()).toEqual(["m1 a", "m1 notifications.lost"]);
+  expect(accepted[1]).toMatchObject({ severity: "critical", details: { count: 2 } });
+  expect(accepted[1]?.message).toEndWith(": warning.begun majority-lost, warning.ended majority-lost");
+});
+
 test("events that are gone are told, and those that were never chosen are not missed", async () => {
   const noise = () => {
     for (let count = 0; count < 1_100; count += 1)
@@ -173,6 +282,7 @@ test("a lost majority and its end are told, through a restart", async () => {
     severity: "critical",
     details: { code: "majority-lost", member: "m3" },
   });
+  expect(accepted[1]?.text).toBe(`[${cluster.state.name}] resolved: ${accepted[0]?.message}`);
 });
 
 test("the keys choose by name and severity, and never the audit trail", () => {

@@ -69,6 +69,16 @@ test("a redirect is not followed", async () => {
   expect(other.headers).toEqual([]);
 });
 
+test("a busy or absent server is told from one that may object to the notification", async () => {
+  using receiver = new WebhookReceiver();
+  const unavailable: number[] = [];
+  for (const status of [400, 403, 408, 413, 429, 500, 502, 503, 504]) {
+    receiver.answer = () => new Response(null, { status });
+    if ((await send(receiver.url)).isUnavailable) unavailable.push(status);
+  }
+  expect(unavailable).toEqual([408, 429, 502, 503, 504]);
+});
+
 test("a body without an end holds up nothing", async () => {
   using receiver = new WebhookReceiver();
   receiver.answer = () =>
@@ -84,8 +94,12 @@ test("no failure quotes the URL or the secret", async () => {
   attempts.push(await send(receiver.url));
   expect(attempts).toEqual([
     { isOk: false, detail: "HTTP 404", body: "Cannot POST /…" },
-    { isOk: false, detail: expect.stringContaining(wording("to-bytes-in-base")) },
-    { isOk: false, detail: expect.stringMatching(regex`^${wordingLike("request-failed", /\w+/)}$`) },
+    { isOk: false, isUnavailable: true, detail: expect.stringContaining(wording("to-bytes-in-base")) },
+    {
+      isOk: false,
+      isUnavailable: true,
+      detail: expect.stringMatching(regex`^${wordingLike("request-failed", /\w+/)}$`),
+    },
   ]);
   for (const secret of [SECRET, SECRET_PATH]) expect(JSON.stringify(attempts)).not.toContain(secret);
 });
