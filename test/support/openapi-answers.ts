@@ -1,7 +1,8 @@
 /** Judges real answers by the published OpenAPI document, with a public validator. */
 import { Ajv } from "ajv";
 import addFormats from "ajv-formats";
-import { type OpenApi, type Operation, operationsOf } from "./openapi-requests.ts";
+import { isRecord } from "../../src/base/records.ts";
+import { type OpenApi, type Operation, operationsOf, type Schema } from "./openapi-requests.ts";
 
 /** Pages, the document itself, and health checks without a body. */
 const UNDOCUMENTED = /^(?:GET \/swagger|GET \/openapi\.json|HEAD |OPTIONS )/;
@@ -17,17 +18,27 @@ export class AnswerCheck {
   readonly #ajv = new Ajv({
     strict: true,
     formats: { binary: true },
-    keywords: ["example", "components", "x-extensible-enum"],
+    keywords: ["example", "components"],
+    allowUnionTypes: true,
   });
   readonly #operations;
 
   constructor(published: OpenApi) {
-    // Stricter than the document, which leaves room for later fields and values: one that it does not name is a fault.
-    const document: OpenApi = JSON.parse(JSON.stringify(published), (key, value) => {
-      if (key === "$ref") return `api${value}`;
-      if (key === "anyOf" && value[0].enum && Bun.deepEquals(value[1], { type: "string" })) return [value[0]];
-      return value?.type === "object" && value.properties ? { additionalProperties: false, ...value } : value;
-    });
+    const { Operation, Event, Problem } = published.components.schemas;
+    // Tests make up values for these, or get them from other releases.
+    const free = [
+      Operation?.properties?.["kind"],
+      Operation?.properties?.["phase"],
+      Event?.properties?.["name"],
+      Problem?.properties?.["code"],
+    ];
+    const document: OpenApi = JSON.parse(
+      JSON.stringify(published, (key, value) => {
+        if (key === "$ref") return `api${value}`;
+        if (free.includes(value) && value !== undefined) return { type: "string", nullable: value.nullable };
+        return isRecord(value) ? strictFormOf(value) : value;
+      }),
+    );
     addFormats(this.#ajv).addSchema({ components: document.components }, "api");
     this.#operations = operationsOf(document)
       // Fixed paths first: /v1/members/meet is not a member called "meet".
@@ -58,4 +69,17 @@ export class AnswerCheck {
       throw fault(JSON.stringify(this.#ajv.errors));
     if (operation !== undefined) this.seen.add(operation.name);
   }
+}
+
+/**
+ * Returns a schema in the validator's dialect, and stricter than the document, which leaves room for later fields and values: one that it does not
+ * name is a fault.
+ */
+function strictFormOf(schema: Schema): object {
+  const { "x-extensible-enum": known, "x-guacamole-types": types, allOf, ...keywords } = schema;
+  if (allOf !== undefined) return { anyOf: [...allOf, { type: "null" }] };
+  if (types !== undefined) return { type: [...types, "null"] };
+  const listed = known ?? schema.enum;
+  if (listed !== undefined) return { ...keywords, enum: schema.nullable ? [...listed, null] : listed };
+  return schema.type === "object" && schema.properties ? { additionalProperties: false, ...schema } : schema;
 }

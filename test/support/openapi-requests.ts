@@ -6,7 +6,10 @@ export interface Schema {
   readonly $ref?: string;
   readonly type?: string;
   readonly enum?: readonly unknown[];
-  readonly anyOf?: readonly Schema[];
+  readonly "x-extensible-enum"?: readonly unknown[];
+  readonly "x-guacamole-types"?: readonly string[];
+  /** It has one reference, which it makes nullable. */
+  readonly allOf?: readonly [Schema];
   readonly nullable?: boolean;
   readonly properties?: Readonly<Record<string, Schema>>;
   readonly required?: readonly string[];
@@ -34,6 +37,7 @@ type Named<T> = Readonly<Record<string, T>>;
 type Content = Named<{ readonly schema: Schema; readonly examples?: Named<{ readonly value: unknown }> }>;
 
 export interface Operation {
+  readonly operationId: string;
   readonly tags: readonly string[];
   readonly "x-guacamole-scope": AccessRequirement;
   readonly parameters: readonly Parameter[];
@@ -88,8 +92,11 @@ function valuesOf(schema: Schema, document: OpenApi, names: readonly string[]): 
     return inner(document.components.schemas[name] ?? {});
   }
   if (schema.nullable === true) return fc.oneof(fc.constant(null), inner({ ...schema, nullable: false }));
-  if (schema.enum !== undefined) return fc.constantFrom(...schema.enum);
-  if (schema.anyOf !== undefined) return fc.oneof(...schema.anyOf.map(inner));
+  if (schema.allOf !== undefined) return inner(schema.allOf[0]);
+  const listed = schema.enum ?? schema["x-extensible-enum"];
+  if (listed !== undefined) return fc.constantFrom(...listed);
+  const types = schema["x-guacamole-types"];
+  if (types !== undefined) return fc.oneof(fc.constant(null), ...types.map((type) => inner({ type })));
   switch (schema.type) {
     case "boolean":
       return fc.boolean();

@@ -147,6 +147,9 @@ export const DatabaseRequestSchema = t.Object(databaseFields, {
   title: "DatabaseRequest",
   description: "Fields that are not sent stay as they are on the server.",
   examples: [
+    // Swagger UI prefills the first example, so it names no role that a new cluster lacks.
+    { connectionLimit: 100, settings: { statement_timeout: "30s" } },
+    { owner: "app" },
     {
       owner: "sales",
       privileges: { public: [], app: ["connect"] },
@@ -178,7 +181,7 @@ export const DatabasesRequestSchema = t.Object(
   {
     ...NO_EXTRA_PROPERTIES,
     title: "DatabasesRequest",
-    examples: [{ databases: { sales: { owner: "sales" } } }],
+    examples: [{ databases: { sales: { connectionLimit: 100 } } }],
   },
 );
 

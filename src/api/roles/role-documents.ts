@@ -97,13 +97,9 @@ export const RoleRequestSchema = t.Object(
     title: "RoleRequest",
     description: "Fields that are not sent stay as they are on the server.",
     examples: [
-      {
-        login: true,
-        password: "a long one of your own",
-        connectionLimit: 50,
-        memberOf: { sales_read: "member" },
-        settings: { statement_timeout: "30s" },
-      },
+      // Swagger UI prefills the first example, so it needs no other role, and sets no published password.
+      { login: true, connectionLimit: 50, settings: { statement_timeout: "30s" } },
+      { login: true, password: "a long one of your own", memberOf: { sales_read: "member" } },
     ],
   },
 );

@@ -5,28 +5,46 @@
 import { asRecord, isRecord, mapValues } from "../../base/records.ts";
 import type { Schema } from "./openapi-schema.ts";
 
+/** A longer list would bury the description. The manual has a table for each of them. */
+const NAMED_VALUES_MAX = 40;
+
 /**
- * Returns a copy of the document in which each list of texts also admits any other text. Three kinds of lists
- * stay closed. A list that requests take stays closed in answers too, so that a typed client can send back
- * what it has read. A list with one value tells the alternatives of a union apart. A list that is marked
- * with `COMPLETE_LIST` never grows.
+ * Returns a copy of the document in which each list of texts is a plain string with `x-extensible-enum`. Three
+ * kinds of lists stay closed. A list that requests take stays closed in answers too, so that a typed client can
+ * send back what it has read. A list with one value is a constant. A list that is marked with `COMPLETE_LIST`
+ * never grows. But the items of an array or a map are always open, because a C# client would read and write
+ * such an enumeration as numbers.
  *
  * @param requests the translated schemas of all request bodies and parameters, and the named schemas that
  * they refer to.
  */
 export function withOpenEnums(document: object, requests: unknown): object {
   const closedLists = new Set(listsIn(requests));
-  function open(node: unknown): unknown {
-    if (Array.isArray(node)) return node.map(open);
+  function open(node: unknown, key = ""): unknown {
+    if (Array.isArray(node)) return node.map((each) => open(each));
     if (!isRecord(node)) return node;
     if (node["type"] !== "string") return mapValues(node, open);
-    const { isComplete, ...published } = node;
+    const { isComplete, ...published }: Schema = node;
     const texts = textsOf(node);
-    if (isComplete === true || texts.length < 2 || closedLists.has(texts.join())) return published;
-    const { type, enum: values, nullable, ...keywords } = published;
-    return { ...keywords, anyOf: [{ type, nullable, enum: values }, { type }] };
+    const isItem = key === "items" || key === "additionalProperties";
+    const isClosed = isComplete === true || texts.length < 2 || closedLists.has(texts.join());
+    const { enum: values = node["x-extensible-enum"], ...keywords } = published;
+    if (!Array.isArray(values) || (texts.length > 0 && isClosed && !isItem)) return published;
+    return {
+      ...keywords,
+      description: withValues(keywords.description, values),
+      "x-extensible-enum": values,
+    };
   }
   return mapValues(asRecord(document), open);
+}
+
+/** Names the values in the description, because Swagger UI and generated comments show no extension. */
+function withValues(description: string | undefined, values: readonly unknown[]): string | undefined {
+  const quoted = values.map((value) => `\`${value}\``);
+  if (quoted.length > NAMED_VALUES_MAX || quoted.every((each) => description?.includes(each)))
+    return description;
+  return [description ?? [], `Known values: ${quoted.join(", ")}`].flat().join("\n\n");
 }
 
 /** Returns each list of texts at any depth, sorted and joined. */

@@ -30,7 +30,7 @@ Give your program the addresses of all members, and each change a fresh \`Idempo
 
 ### Values
 
-Releases add fields and values, so ignore those that you do not know. A list of values that can grow is a string with \`x-extensible-enum\`, or has any string as its alternative.
+Releases add fields and values, so ignore those that you do not know. A list of values that can grow is a string with \`x-extensible-enum\`. A field that takes several types, such as a parameter's value, has no type, and its description names them.
 
 Times are ISO 8601 in UTC. A duration whose name ends in \`Ms\` or \`Seconds\` has that unit, \`expiresIn\` is in seconds, and a duration that is a string names its unit, as in \`"2h"\`.
 

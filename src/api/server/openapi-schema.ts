@@ -1,8 +1,10 @@
 /**
- * Translates TypeBox's JSON Schema into the dialect of OpenAPI 3.0, which lacks `const`, `patternProperties`
- * and the type null.
+ * Translates TypeBox's JSON Schema into the part of OpenAPI 3.0 that generators of all languages understand.
+ * OpenAPI 3.0 lacks `const`, `patternProperties` and the type null, and most languages lack unions.
  */
 import type { TSchema } from "@sinclair/typebox";
+import { mapValues } from "../../base/records.ts";
+import { withoutUnion } from "./openapi-unions.ts";
 
 /**
  * A schema, typed with the keywords that differ between JSON Schema and OpenAPI 3.0 or that contain other
@@ -10,6 +12,7 @@ import type { TSchema } from "@sinclair/typebox";
  */
 export interface Schema {
   readonly title?: string | undefined;
+  readonly description?: string | undefined;
   readonly type?: string;
   readonly format?: string;
   readonly const?: unknown;
@@ -18,16 +21,11 @@ export interface Schema {
   readonly anyOf?: readonly Schema[];
   readonly items?: Schema;
   readonly properties?: Readonly<Record<string, Schema>>;
+  readonly required?: readonly string[];
   readonly patternProperties?: Readonly<Record<string, Schema>>;
   readonly additionalProperties?: Schema | boolean;
   readonly [keyword: string]: unknown;
 }
-
-/**
- * The schema that accepts only null. `nullable` has an effect only next to `type`, and every keyword next to
- * `$ref` is ignored. A nullable schema without a `type` therefore gets this schema as a separate alternative.
- */
-const ONLY_NULL: Schema = { type: "string", nullable: true, enum: [null] };
 
 /**
  * Translates schemas, and collects those that have a title. The OpenAPI document contains each of them once,
@@ -41,56 +39,46 @@ export class SchemaComponents {
    * @throws {Error} if two different schemas have the same title.
    */
   translate(schema: Schema | TSchema): Schema {
-    const translated = this.#translateKeywords(schema);
-    const { title } = translated;
-    if (title === undefined) return translated;
+    const { nullable, ...single } = withoutUnion(schema);
+    const translated = this.#translateKeywords(single);
+    const { title, type } = translated;
+    // A schema without a type admits null anyway.
+    const orNull = nullable === true && type !== undefined && { type, nullable };
+    if (title === undefined) return { ...translated, ...orNull };
     if (!Bun.deepEquals(this.#byTitle.get(title) ?? translated, translated))
       throw new Error(`two different schemas have the title '${title}'`);
     this.#byTitle.set(title, translated);
-    return { $ref: `#/components/schemas/${title}` };
+    const reference = { $ref: `#/components/schemas/${title}` };
+    // Every keyword next to `$ref` is ignored, so a nullable reference needs `allOf` around it.
+    return orNull ? { ...orNull, allOf: [reference] } : reference;
   }
 
   byName(): Readonly<Record<string, Schema>> {
     return Object.fromEntries([...this.#byTitle].toSorted(([a], [b]) => (a < b ? -1 : 1)));
   }
 
-  #translateKeywords({
-    const: constant,
-    examples,
-    patternProperties,
-    anyOf,
-    ...otherKeywords
-  }: Schema): Schema {
+  #translateKeywords({ examples, patternProperties, ...otherKeywords }: Schema): Schema {
     const { items, properties } = otherKeywords;
     const values = Object.values(patternProperties ?? {})[0] ?? otherKeywords.additionalProperties;
-    const fields = Object.entries(properties ?? {}).map(([name, each]) => [name, this.translate(each)]);
     return {
-      ...(anyOf && this.#translateUnion(anyOf)),
       // Copying the entries drops TypeBox's symbol keys.
-      ...Object.fromEntries(Object.entries(otherKeywords)),
-      ...(constant !== undefined && { enum: [constant] }),
+      ...withPortableType(Object.fromEntries(Object.entries(otherKeywords))),
       ...(examples && { example: examples[0] }),
       ...(items && { items: this.translate(items) }),
-      ...(properties && { properties: Object.fromEntries(fields) }),
+      ...(properties && { properties: mapValues(properties, (each) => this.translate(each)) }),
       ...(typeof values === "object" && { additionalProperties: this.translate(values) }),
     };
   }
+}
 
-  #translateUnion(all: readonly Schema[]): Schema {
-    // Elysia also accepts an integer as text. That alternative is omitted, because readers of the document
-    // need not know about it.
-    const options = all.filter(({ type, format }) => type !== "null" && format !== "integer");
-    const joined = this.#combineAlternatives(options);
-    if (!all.some(({ type }) => type === "null")) return joined;
-    if (joined.type === undefined) return { anyOf: [...(joined.anyOf ?? [joined]), ONLY_NULL] };
-    return { ...joined, nullable: true, ...(joined.enum && { enum: [...joined.enum, null] }) };
-  }
-
-  #combineAlternatives(options: readonly Schema[]): Schema {
-    const [first = {}] = options;
-    if (options.length === 1) return this.translate(first);
-    if (options.every((each) => each.const !== undefined && each.type === first.type))
-      return { type: first.type ?? "string", enum: options.map((each) => each.const) };
-    return { anyOf: options.map((each) => this.translate(each)) };
-  }
+/**
+ * Returns the schema with a type that every generator maps well. Without a format, a number gets 32 bits,
+ * which hold no size of a disk. Generators make no enumeration of booleans or fractions.
+ */
+function withPortableType(schema: Schema): Schema {
+  const { type, enum: values, ...keywords } = schema;
+  if (type === "boolean") return { type, ...keywords };
+  if (type !== "number" && type !== "integer") return schema;
+  if (values?.every(Number.isInteger)) return { ...schema, type: "integer" };
+  return { type, format: type === "integer" ? "int64" : "double", ...keywords };
 }

@@ -47,7 +47,8 @@ export async function readBodyWithDeadline(
 }
 
 /**
- * Reads a JSON body. An empty body is treated as `{}`, so that `curl -X POST` works.
+ * Reads a JSON body. An empty body is treated as `{}`, so that `curl -X POST` works. So is `null`, which
+ * Ansible and generated clients send when they have no body.
  *
  * @throws {ApiProblem} 413 if the body is too large (even without a Content-Length), 415 if it has another
  * content type, 400 if it is invalid or nested too deeply, and 422 if it is not an object.
@@ -55,7 +56,7 @@ export async function readBodyWithDeadline(
 async function readJsonBody(request: Request, { takes, limits }: AcceptedBody): Promise<JsonBody> {
   if (Number(request.headers.get("content-length") ?? 0) > limits.bytes) throw tooLarge(limits, "bytes");
   const text = await readBounded(request, limits);
-  if (text.trim() === "") return { text: "{}", value: {} };
+  if (text.trim() === "") return emptyBody();
   const type = (request.headers.get("content-type") ?? "").split(";")[0]?.trim().toLowerCase();
   if (type === "text/plain" && takes === "text") return { text: JSON.stringify({ text }), value: { text } };
   if (type !== "application/json") {
@@ -67,10 +68,13 @@ async function readJsonBody(request: Request, { takes, limits }: AcceptedBody): 
     });
   }
   const value = parseBody(text, limits);
-  if (typeof value !== "object" || value === null || Array.isArray(value))
+  if (value === null) return emptyBody();
+  if (typeof value !== "object" || Array.isArray(value))
     throw invalidInput("The body must be a JSON object.");
   return { text, value };
 }
+
+const emptyBody = (): JsonBody => ({ text: "{}", value: {} });
 
 /**
  * Parses the text of a body.

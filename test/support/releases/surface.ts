@@ -113,9 +113,10 @@ function schemaSurface(
   }
   const deeper = (path: string, each: unknown) => schemaSurface(path, each as Json, components, within);
   const values = [
-    ...((schema["enum"] as readonly unknown[] | undefined) ?? []),
+    ...(((schema["enum"] ?? schema["x-extensible-enum"]) as readonly unknown[] | undefined) ?? []),
     ...("const" in schema ? [schema["const"]] : []),
-  ];
+    // Null, a boolean and the empty text are no names, and releases describe them in different ways.
+  ].filter((value) => value !== null && value !== "" && typeof value !== "boolean");
   const alternatives = ["anyOf", "oneOf", "allOf"].flatMap(
     (key) => (schema[key] as readonly unknown[] | undefined) ?? [],
   );

@@ -68,7 +68,9 @@ test("no route accepts a body of more than a quarter of the limit's depth", asyn
     if (schema === false) return 0;
     if (schema === true || schema === undefined) return Number.POSITIVE_INFINITY;
     if (schema.$ref !== undefined) return depthOf(components.schemas[schema.$ref.split("/").at(-1) ?? ""]);
-    if (schema.anyOf !== undefined) return Math.max(...schema.anyOf.map(depthOf));
+    if (schema.allOf !== undefined) return depthOf(schema.allOf[0]);
+    const types = schema["x-guacamole-types"];
+    if (types !== undefined) return Math.max(...types.map((type) => depthOf({ type })));
     if (schema.type === "array") return 1 + depthOf(schema.items);
     if (schema.type !== "object") return (schema.type ?? schema.enum) === undefined ? depthOf(true) : 0;
     return (

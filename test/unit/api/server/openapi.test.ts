@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { createConfig, lintFromString } from "@redocly/openapi-core";
 import { Ajv } from "ajv";
-import { type TSchema, t } from "elysia";
+import { t } from "elysia";
 import { EVENT_SENTENCES } from "../../../../src/api/history/event-sentences.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import { SchemaComponents } from "../../../../src/api/server/openapi-schema.ts";
@@ -73,7 +73,7 @@ describe("the OpenAPI document", () => {
     expect(sent).toBeGreaterThan(50);
   });
 
-  test("requires a body exactly where an empty one is refused", async () => {
+  test.each([undefined, "null"])("requires a body exactly where %p is refused", async (body) => {
     const wrong: string[] = [];
     const fake = createFake({ clock: pollingClock() });
     fake.state = stateOf();
@@ -84,7 +84,10 @@ describe("the OpenAPI document", () => {
     for (const operation of writes) {
       const { name, method, requestBody } = operation;
       const answer = await api.handle(
-        new Request(`http://localhost${examplePath(operation)}`, { method }),
+        new Request(`http://localhost${examplePath(operation)}`, {
+          method,
+          ...(body && { body, headers: { "content-type": "application/json" } }),
+        }),
         "local",
       );
       if ((answer.status === 422) !== (requestBody?.required ?? false))
@@ -136,17 +139,9 @@ describe("the OpenAPI document", () => {
     },
   );
 
-  test("admits null as 3.0.3 demands it, and gives no two schemas one name", () => {
+  test("gives no two schemas one name", () => {
     const schemas = new SchemaComponents();
-    const orNull = (...options: TSchema[]) => schemas.translate(t.Union([...options, t.Null()]));
-    expect(orNull(t.Literal(1), t.Literal(2))).toEqual({
-      type: "number",
-      nullable: true,
-      enum: [1, 2, null],
-    });
-    expect(orNull(t.Object({}, { title: "A" }))).toEqual({
-      anyOf: [{ $ref: "#/components/schemas/A" }, { type: "string", nullable: true, enum: [null] }],
-    });
+    schemas.translate(t.Object({}, { title: "A" }));
     expect(() => schemas.translate(t.String({ title: "A" }))).toThrow(
       wording("two-different-schemas-have-title", "A"),
     );
@@ -179,6 +174,8 @@ describe("a client that is generated from the OpenAPI document", () => {
     ["Operation", "kind", Object.keys(OPERATION_RULES)],
     ["Operation", "phase", ["promoting", "relinking", "succeeded"]],
     ["Event", "name", Object.keys(EVENT_SENTENCES)],
+    ["Role", "state", ["in-force", "pending", "impossible"]],
+    ["Token", "scope", ["viewer", "admin"]],
     ["Problem", "code", ["stale-generation", "feature-level-low"]],
   ])("learns the values of %s.%s", (schema, field, values) => {
     expect(DOCUMENT.components.schemas[schema]?.properties?.[field]).toHaveProperty(
