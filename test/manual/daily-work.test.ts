@@ -93,6 +93,7 @@ describeManual(import.meta.path, {}, (part) => {
     for (const path of ["ca.crt", ".config/guacamole/orders-ca.crt"])
       copyFileSync(join(m1.root, "root/ca.crt"), join(app.root, "root", path));
     expect(await page.inline("guacamole status --cluster orders", app)).toContain("primary m1");
+    expect(await page.inline("guacamole status --all", app)).toMatch(/^orders +\w+ +m1 +3 /m);
     expect(await page.run("elsewhere", app, { fill })).toContain("primary m1");
     const completes = `${page.code('eval "$(guacamole completion')}; complete -p guacamole`;
     expect(await succeed(app, completes)).toStartWith("complete ");

@@ -5,6 +5,7 @@ import { messageOf } from "../../base/message-of.ts";
 import { clientCommand, openClient, printResult, requestAndPrint } from "../client/client-command.ts";
 import { confirmDataLoss } from "../client/confirm-consequences.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
+import { nameCluster } from "../client/name-cluster.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
@@ -81,6 +82,7 @@ function beginCommand(ports: CliPorts) {
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
+      await nameCluster(ports, client, options);
       const { to, toLsn, toName, from, member } = options;
       const point =
         toLsn ?? (toName === undefined ? "the end of the archive" : `the restore point ${toName}`);
@@ -115,6 +117,7 @@ function adoptCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole restore adopt m3")
     .action(async (member, options) => {
       const client = await openClient(ports, options);
+      await nameCluster(ports, client, options);
       const recovered = (await restoresOf(client)).find((each) => each.member === member);
       if (recovered?.reached != null && recovered.phase !== "failed") printRecovered(ports, recovered);
       else {

@@ -110,7 +110,8 @@ export async function requireNamedCluster(ports: CliPorts, command: CommandUnkno
   const { terminal, env } = ports;
   const takes = (flag: string) => command.options.some(({ long }) => long === `--${flag}`);
   const isGiven = ["config", "dataDir", "socket", "endpoint", "cluster"].some((key) => key in command.opts());
-  if (!takes("config") || isGiven || !terminal.isInteractive || terminal.isInputPiped) return;
+  const isForAll = command.name() === "status" && "all" in command.opts();
+  if (!takes("config") || isGiven || isForAll || !terminal.isInteractive || terminal.isInputPiped) return;
   if (takes("socket") && ["SOCKET", "ENDPOINT", "CLUSTER"].some((key) => env[`GUACAMOLE_${key}`])) return;
   const files = await ports.clusterFiles();
   const hint = `Add --config with one of these files: ${files.filter(existsSync).join(", ")}`;
@@ -214,11 +215,8 @@ export function targetName(target: Target): string {
   return target.kind === "unix" ? target.path : target.origin;
 }
 
-/**
- * Reads a cluster's entry in the user's clusters.toml.
- * @throws {CliError} if the file cannot be read, or the entry is missing or invalid.
- */
-export async function readNamedCluster(ports: CliPorts, name: string): Promise<NamedCluster> {
+/** Reads the user's clusters.toml. @throws {CliError} if that fails. */
+export async function readClustersFile(ports: CliPorts) {
   const read = await ports.readClusters();
   if (!read.ok)
     throw new CliError(
@@ -226,7 +224,15 @@ export async function readNamedCluster(ports: CliPorts, name: string): Promise<N
       read.error,
       "See 'All clusters in one file' in docs/reference/cluster-changes.md.",
     );
-  const { path, clusters } = read.value;
+  return read.value;
+}
+
+/**
+ * Reads a cluster's entry in the user's clusters.toml.
+ * @throws {CliError} if the file cannot be read, or the entry is missing or invalid.
+ */
+export async function readNamedCluster(ports: CliPorts, name: string): Promise<NamedCluster> {
+  const { path, clusters } = await readClustersFile(ports);
   const entry = clusters[name];
   if (typeof entry !== "object" || entry === null) {
     const names = Object.keys(clusters);

@@ -5,6 +5,7 @@ import { clientCommand, openClient, requestAndPrint } from "../client/client-com
 import { confirmDataLoss } from "../client/confirm-consequences.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { followAndPrintOperation } from "../client/follow-operation.ts";
+import { nameCluster } from "../client/name-cluster.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
@@ -117,6 +118,7 @@ function upgradeCommand(ports: CliPorts) {
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
+      await nameCluster(ports, client, options);
       const { to, dryRun, rehearse, clone, archiveCommand, restoreCommand, giveUpReplication, interrupt } =
         options;
       await warnOfUserCode(ports, client, dryRun !== true && options.yes !== true);
@@ -179,6 +181,7 @@ function rollbackCommand(ports: CliPorts) {
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
+      await nameCluster(ports, client, options);
       const { acceptLoss } = options;
       const notice =
         acceptLoss === true ? (await client.get("/v1/postgres/major")).wayBack?.rolesNotice : undefined;

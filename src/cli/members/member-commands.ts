@@ -10,6 +10,7 @@ import {
   requestAndPrint,
 } from "../client/client-command.ts";
 import { followAndPrintOperation } from "../client/follow-operation.ts";
+import { nameCluster } from "../client/name-cluster.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable } from "../client/render-table.ts";
 import { parseSeconds } from "../client/typed-values.ts";
@@ -184,6 +185,7 @@ function reinitCommand(ports: CliPorts) {
     )
     .action(async (name, options) => {
       const client = await openClient(ports, options);
+      await nameCluster(ports, client, options);
       const warning = `This stops PostgreSQL on ${name} and replaces its data with a new copy of the primary's.`;
       await warnWithCountdown(ports, options, warning);
       const from = options.fromBackup ? "backup" : options.fromPrimary ? "primary" : null;

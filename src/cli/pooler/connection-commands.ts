@@ -4,6 +4,7 @@ import type { ClosedConnectionsDocument } from "../../api/pooler/connection-rout
 import { checkNames } from "../client/check-names.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
+import { nameCluster } from "../client/name-cluster.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable } from "../client/render-table.ts";
 import { warnWithCountdown, YES_OPTION } from "../client/warn-first.ts";
@@ -49,6 +50,7 @@ export function disconnectCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole role disconnect app")
     .action(async (name, options) => {
       const client = await openClient(ports, options);
+      await nameCluster(ports, client, options);
       await checkNames(ports, client, options, ["hint", "role", name]);
       await warnWithCountdown(
         ports,

@@ -2,6 +2,7 @@ import { clientCommand, openClient, printResult } from "../client/client-command
 import { parseEndpoint, parsePastedToken } from "../client/connection.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { followAndPrintOperation } from "../client/follow-operation.ts";
+import { nameCluster } from "../client/name-cluster.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import { parseSeconds } from "../client/typed-values.ts";
@@ -90,6 +91,7 @@ function handoverCommand(ports: CliPorts) {
     .addHelpText("after", "\nExamples:\n  guacamole site handover --dry-run\n  guacamole site handover")
     .action(async (options) => {
       const client = await openClient(ports, options);
+      await nameCluster(ports, client, options);
       const { interrupt, leaveSlots } = options;
       const query = { leaveSlots };
       const check = await client.get("/v1/site/handover", { query, deadlineMs: OTHER_SITE_DEADLINE_MS });

@@ -4,6 +4,7 @@ import { clientCommand, openClient, printResult, requestAndPrint } from "../clie
 import { confirmDataLoss } from "../client/confirm-consequences.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { followAndPrintOperation } from "../client/follow-operation.ts";
+import { nameCluster } from "../client/name-cluster.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import { withWaitOptions } from "../client/wait.ts";
@@ -76,6 +77,7 @@ function promoteCommand(ports: CliPorts) {
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
+      await nameCluster(ports, client, options);
       const deadlineMs = SURVEY_DEADLINE_MS;
       let acceptLoss = options.acceptLoss === true ? undefined : options.acceptLoss;
       if (acceptLoss === undefined || options.dryRun === true) {

@@ -14,6 +14,7 @@ import { CliError, EXIT } from "../client/exit-code.ts";
 import { followAndPrintOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { printError } from "../client/print-error.ts";
+import type { Client } from "../client/typed-client.ts";
 import { checkedByServer } from "../client/typed-client.ts";
 import { sleepUnlessInterrupted, withInterruptOnStdoutClose, withWaitOptions } from "../client/wait.ts";
 import { renderConsensus } from "../members/render-members.ts";
@@ -21,19 +22,14 @@ import { passwordFileOption, readSource, SURVEY_DEADLINE_MS, slotOption } from "
 import { initFromFile } from "../spec/init-from-file.ts";
 import { readSpecFile } from "../spec/read-spec.ts";
 import { renderApplied } from "../spec/render-spec.ts";
+import { type AllClusters, checkAllClusters, renderAllClusters } from "./all-clusters.ts";
+import { CHECK_EXIT_CODES, type CheckResult, checkStatus, unknownResultOf } from "./check-status.ts";
 import { renderHeadline, renderStatus, renderVerdict, worstProblemOf } from "./render-status.ts";
 
 const COLORS = { red: 31, green: 32, yellow: 33 } as const;
 
 /** The states of a member that need no attention. */
 const GOOD_STATES: readonly string[] = ["running", "streaming", "delayed", "voting"];
-
-const CHECK_EXIT_CODES = { ok: 0, warning: 1, critical: 2, unknown: 3 } as const;
-
-interface CheckResult {
-  readonly severity: keyof typeof CHECK_EXIT_CODES;
-  readonly text: string;
-}
 
 const WATCH_INTERVAL_MS = 1_000;
 /** The escape sequence that moves the cursor to the top left corner and clears the screen. */
@@ -110,7 +106,7 @@ export function statusCommand(ports: CliPorts, finish: (exitCode: number) => voi
   return clientCommand("status")
     .summary("show the primary, the standbys (replicas), their lag, and any problems")
     .description(
-      "Shows the cluster as one member sees it: the worst problem first, a failover of the last 24 hours, the primary, each standby's replication lag, and all warnings, with the command that fixes each. It exits with 0 whatever it shows. With --check it prints one line, and exits like a Nagios plugin: 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN (no answer, or a refusal).",
+      "Shows the cluster as one member sees it: the worst problem first, a failover of the last 24 hours, the primary, each standby's replication lag, and all warnings, with the command that fixes each. It exits with 0 whatever it shows. With --check it prints one line, and exits like a Nagios plugin: 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN (no answer, or a refusal). With --all it shows one line for each cluster of clusters.toml, and --check exits with the worst result.",
     )
     .option("-w, --watch", "repeat every second, until Ctrl-C")
     .option("-v, --verbose", "also show the poolers, the WAL archive, backups and the Raft group")
@@ -120,50 +116,73 @@ export function statusCommand(ports: CliPorts, finish: (exitCode: number) => voi
         "verbose",
       ]),
     )
+    .addOption(
+      new Option("--all", "show one line for each cluster of ~/.config/guacamole/clusters.toml").conflicts([
+        "cluster",
+        "endpoint",
+        "socket",
+        "config",
+        "verbose",
+      ]),
+    )
     .option(...LINEARIZABLE_OPTION)
     .addHelpText(
       "after",
-      "\nExamples:\n  guacamole status --watch\n  guacamole status --check\n  guacamole status --output json | jq '.members[] | {name, role, state, lagBytes}'",
+      "\nExamples:\n  guacamole status --watch\n  guacamole status --check\n  guacamole status --all\n  guacamole status --output json | jq '.members[] | {name, role, state, lagBytes}'",
     )
     .action(async (options) => {
       const query = { consistency: options.linearizable && ("linearizable" as const) };
+      const readStatus = (client: Client) => client.get("/v1/cluster", { query });
+      const readAll = () => checkAllClusters(ports, options, readStatus);
       if (options.check === true) {
-        const checkResult = await checkStatus(async () =>
-          (await openClient(ports, options)).get("/v1/cluster", { query }),
-        );
-        printResult(ports, options.output, checkResult, (each) => `${renderVerdict(each)}\n`);
-        return finish(CHECK_EXIT_CODES[checkResult.severity]);
+        const result: CheckResult & Partial<AllClusters> = await (options.all === true
+          ? readAll().catch(unknownResultOf)
+          : checkStatus(async () => readStatus(await openClient(ports, options))));
+        const { clusters } = result;
+        const details = clusters === undefined ? "" : renderAllClusters({ clusters });
+        printResult(ports, options.output, result, (each) => `${renderVerdict(each)}\n${details}`);
+        return finish(CHECK_EXIT_CODES[result.severity]);
       }
+      if (options.all === true)
+        return options.watch === true
+          ? watch(ports, readAll, options.output, renderAllClusters)
+          : printResult(ports, options.output, await readAll(), renderAllClusters);
       const client = await openClient(ports, options);
-      const read = () => client.get("/v1/cluster", { query });
+      const read = () => readStatus(client);
       const render = (cluster: ClusterDocument) =>
         (ports.terminal.hasColors ? colorStatus : renderStatus)(cluster, options.verbose);
-      if (options.watch !== true) {
-        printResult(ports, options.output, await read(), render);
-        if (options.verbose === true && options.output === "table") {
-          ports.terminal.out(`\n${renderConsensus(await client.get("/v1/consensus"))}`);
-        }
-        return;
+      if (options.watch === true) return watch(ports, read, options.output, render);
+      printResult(ports, options.output, await read(), render);
+      if (options.verbose === true && options.output === "table") {
+        ports.terminal.out(`\n${renderConsensus(await client.get("/v1/consensus"))}`);
       }
-      const { terminal } = ports;
-      const watchPorts = withInterruptOnStdoutClose(ports);
-      const clear = terminal.isInteractive && options.output === "table" ? CLEAR_SCREEN : "";
-      do {
-        const text = await watchOnce(ports, read, options.output, render);
-        terminal.out(`${clear}${text}`);
-      } while (await sleepUnlessInterrupted(watchPorts, WATCH_INTERVAL_MS));
     });
+}
+
+async function watch<Status>(
+  ports: CliPorts,
+  read: () => Promise<Status>,
+  format: OutputFormat,
+  render: (status: Status) => string,
+): Promise<void> {
+  const { terminal } = ports;
+  const watchPorts = withInterruptOnStdoutClose(ports);
+  const clear = terminal.isInteractive && format === "table" ? CLEAR_SCREEN : "";
+  do {
+    const text = await watchOnce(ports, read, format, render);
+    terminal.out(`${clear}${text}`);
+  } while (await sleepUnlessInterrupted(watchPorts, WATCH_INTERVAL_MS));
 }
 
 /**
  * Reads and renders the status once for `--watch`. If the member cannot be reached, the watch continues.
  * The error then takes the place of the table, or goes to standard error if a program reads the output.
  */
-async function watchOnce(
+async function watchOnce<Status>(
   ports: CliPorts,
-  read: () => Promise<ClusterDocument>,
+  read: () => Promise<Status>,
   format: OutputFormat,
-  render: (cluster: ClusterDocument) => string,
+  render: (status: Status) => string,
 ): Promise<string> {
   try {
     const cluster = await read();
@@ -174,23 +193,6 @@ async function watchOnce(
     if (format === "table") return `${error.message}\n`;
     printError(ports, error, format === "json");
     return "";
-  }
-}
-
-// `guacamole status --check` prints one line and sets an exit code, as Nagios and compatible systems expect
-// of a plugin.
-
-/**
- * Returns the result of `--check`. If the status cannot be read, the severity is `unknown`, because
- * PostgreSQL may work even though guacamole does not answer.
- */
-export async function checkStatus(read: () => Promise<ClusterDocument>): Promise<CheckResult> {
-  try {
-    const cluster = await read();
-    return worstProblemOf(cluster) ?? { severity: "ok", text: renderHeadline(cluster) };
-  } catch (error) {
-    if (error instanceof CliError) return { severity: "unknown", text: error.message };
-    throw error;
   }
 }
 

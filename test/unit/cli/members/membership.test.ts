@@ -116,7 +116,7 @@ describe("member remove", () => {
     };
     const { code, err } = await member.guacamole(["member", "remove", "m1"]);
     expect(code).toBe(6);
-    const [warning] = err.split("\n");
+    const [, warning] = err.split("\n");
     expect(warning).toStartWith(wording("this-removes-from-cluster", "m1"));
     expect(err).toContain(wording("on-another-member-host-guacamole"));
   });
