@@ -54,7 +54,7 @@ export function decideAdmission(
   const existingMember = memberByName(state, name);
   if (existingMember !== undefined && existingMember.apiAddress !== address)
     return err(
-      `the cluster already has a member ${name}, at ${existingMember.apiAddress}: give this host another name; or, if that member is lost, run 'guacamole member remove ${name}'`,
+      `the cluster already has a member ${name}, at ${existingMember.apiAddress}: give this host another name; or, if that member is lost, run 'guacamole member replace ${name}'`,
     );
   // An empty host at a member's address proves that the former process has exited, and that its disk is gone.
   const isAtOwnAddress = existingMember !== undefined && existingMember.isLeaving !== true;

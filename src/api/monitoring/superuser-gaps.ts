@@ -1,5 +1,6 @@
 /** Asks the primary for its superusers, so that `guacamole doctor` can name those who log in from anywhere. */
 import { OBJECT_NAMES } from "../../cluster/roles/calls.ts";
+import { namesOfRole } from "../../cluster/roles/login-pair.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { ProductionGap } from "../../decision/monitoring/production-gaps.ts";
 import { remoteSuperuserGaps } from "../../decision/monitoring/remote-superusers.ts";
@@ -15,7 +16,8 @@ export async function readSuperuserGaps(
   if (state.initialization === null || state.following != null) return [];
   const found = await askPrimary(ports, snapshot, OBJECT_NAMES, { database: null });
   if (!found.ok) return [uncheckedGap(found.error)];
-  const names = found.value.superuser;
+  // The logins of a rotated superuser start their sessions as that superuser.
+  const names = found.value.superuser?.flatMap((role) => namesOfRole(state.spec.declared, role));
   if (names === undefined) return [uncheckedGap("the primary's member runs the previous release")];
   const superusers = await askPoolerAdmission(ports, snapshot, { names });
   return superusers.ok ? remoteSuperuserGaps(state, superusers.value) : [uncheckedGap(superusers.error)];

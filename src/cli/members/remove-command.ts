@@ -74,7 +74,7 @@ export function removeCommand(ports: CliPorts) {
 
 function describeNextSteps(removal: OperationDocument): string {
   return `${describeSecretErasure(removal)}
-With init = "auto", take ${removal.member}'s host out of [cluster] members in guacamole.toml on every other host, which needs no restart. While a member lists it, it joins again if it starts with empty disks.
+With init = "auto", take ${removal.member}'s host out of [cluster] members on every other host. An edit of guacamole.toml needs no restart, but one of GUACAMOLE_CLUSTER_MEMBERS does. While a member lists it, it joins again if it starts with empty disks.
 `;
 }
 

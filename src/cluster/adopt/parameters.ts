@@ -18,6 +18,7 @@ import type { ExistingServer } from "./existing-server.ts";
 import {
   type AdoptionHost,
   type AdoptionInput,
+  addressOf,
   type PlannedHostSettings,
   serverOn,
   standbyHosts,
@@ -42,6 +43,9 @@ const PARAMETERS_REPORTED_ELSEWHERE: ReadonlySet<string> = new Set([
   ...["synchronous_commit", "synchronous_standby_names", "recovery_min_apply_delay"],
   ...["hot_standby_feedback", "primary_slot_name", "sync_replication_slots", "synchronized_standby_slots"],
 ]);
+
+/** Matches the entries of `listen_addresses` that other members cannot use, and those for all addresses. */
+const NO_SINGLE_NETWORK = /^(?:|localhost|127\..*|::1?|0\.0\.0\.0)$/;
 
 /** A host whose running server could be read. */
 interface HostWithServer extends AdoptionHost {
@@ -259,11 +263,24 @@ function widerListenObstacle(host: AdoptionHost, primary: HostWithServer): reado
   });
   if (narrower?.server == null) return [];
   const before = valueOn(narrower.server, "listen_addresses") || "no address";
-  const advertised = host.member.postgresAddress;
-  const everywhere = advertised.replace(/^.*:/, `${planned}:`);
+  const everywhere = host.member.postgresAddress.replace(/^.*:/, `${planned}:`);
   return [
-    `PostgreSQL on ${host.member.name} would listen on all addresses, but the server on ${narrower.member.name} listens on ${before}, and its pg_hba.conf rules may rely on that. Write listen = "${advertised}" under [postgres] in the guacamole.toml of ${host.member.name}, and restart guacamole there. If a firewall or the rules keep strangers out, listen = "${everywhere}" opens all addresses, localhost too.`,
+    `PostgreSQL on ${host.member.name} would listen on all addresses, but the server on ${narrower.member.name} listens on ${before}, and its pg_hba.conf rules may rely on that. Under [postgres] in the guacamole.toml of ${host.member.name}, write ${listenLineFor(host, { ...narrower, server: narrower.server })}. Then restart guacamole there. If a firewall or the rules keep strangers out, listen = "${everywhere}" opens all addresses, localhost too.`,
   ];
+}
+
+/**
+ * Returns the line that opens no new network on a host. The advertised address is often just the host's first,
+ * which may be public. So it is proposed only if the server that listens narrowly uses its own advertised address.
+ */
+function listenLineFor(host: AdoptionHost, narrower: HostWithServer): string {
+  const { id, postgresAddress } = host.member;
+  const before = listOn(narrower.server, "listen_addresses");
+  if (before.includes(addressOf(narrower))) return `listen = "${postgresAddress}"`;
+  const former = before.find((each) => narrower.member.id === id && !NO_SINGLE_NETWORK.test(each));
+  const address = former?.includes(":") ? `[${former}]` : (former ?? "ADDRESS");
+  const line = `listen = "${postgresAddress.replace(/^.*:/, `${address}:`)}"`;
+  return `${line}${former === undefined ? " with its address in a network that you trust" : ""}, and let advertise lead to that address`;
 }
 
 /** Returns the entries of a parameter that is a list. */

@@ -6,6 +6,7 @@ import type { HbaRule } from "../../cluster/hba/hba-rule.ts";
 import { tokenOf } from "../../cluster/hba/hba-text.ts";
 import type { RoleAccess } from "../../cluster/pooler/refusals.ts";
 import { quoteShellArgument } from "../../cluster/replication/slot-advice.ts";
+import { roleOfLogin } from "../../cluster/roles/login-pair.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { ProductionGap } from "./production-gaps.ts";
 
@@ -26,18 +27,25 @@ export function remoteSuperuserGaps(
   ]);
   return superusers.flatMap(({ name: user, now: access }) => {
     const facts = { major: null, memberOf: access.groups };
+    const targets = [
+      ...[...databases, user].map((database) => ({ database, isReplication: false })),
+      { database: "", isReplication: true },
+    ];
     const admitting = STRANGERS.flatMap((network) =>
-      [...databases, user].flatMap((database) => {
-        const { index } = matchRule(rules, { user, database, isReplication: false, network }, facts);
+      targets.flatMap((target) => {
+        const { index } = matchRule(rules, { user, ...target, network }, facts);
         return index !== null && admits(rules[index], access) ? [index + 1] : [];
       }),
     );
+    // The rule for a rotated role must also cover the login of its next password.
+    const role = roleOfLogin(state.spec.declared, user);
+    const users = role === user ? quoteRoleName(user) : `+${quoteRoleName(role)}`;
     if (admitting.length === 0) return [];
     const ruleNumber = Math.min(...admitting);
     return {
       code: "remote-superuser",
       text: `The superuser ${user} can log in from any address, by rule ${ruleNumber}.`,
-      command: `guacamole hba add host all ${quoteShellArgument(quoteRoleName(user))} all reject --at ${ruleNumber}`,
+      command: `guacamole hba add host all,replication ${quoteShellArgument(users)} all reject --at ${ruleNumber}`,
       note: "That leaves it only the Unix socket. If it needs the network, put a rule for its own addresses before that one. For an emergency, there is break-glass access.",
     };
   });

@@ -29,7 +29,9 @@ function commandsFor(lines: readonly string[] | null, access: Partial<RoleAccess
 }
 
 test("the default rules admit a superuser from anywhere only once it has a password", () => {
-  expect(commandsFor(null)).toEqual([expect.stringContaining("hba add host all root all reject --at")]);
+  expect(commandsFor(null)).toEqual([
+    expect.stringContaining("hba add host all,replication root all reject --at"),
+  ]);
   for (const refusal of ["no-password", "expired", "no-login", "own"] as const)
     expect(commandsFor(null, { refusal })).toEqual([]);
 });
@@ -47,5 +49,11 @@ test("a rule counts if it is the first for a stranger's address, and needs no ce
 });
 
 test("an odd name stays a name", () => {
-  expect(commandsFor(null, {}, "all")).toEqual([expect.stringContaining(String.raw`all "\"all\"" all`)]);
+  expect(commandsFor(null, {}, "all")).toEqual([
+    expect.stringContaining(String.raw`replication "\"all\"" all`),
+  ]);
+});
+
+test("a rule for replication counts too, since it hands out all data", () => {
+  expect(commandsFor(["host all root all reject", "host replication all 0.0.0.0/0 md5"])).toHaveLength(1);
 });

@@ -19,6 +19,11 @@ export const remoteSuperuserLaws: Laws = (law) => {
     await cluster.operate(found[0]?.command ?? "false");
     expect((await cluster.application.attempt(dsn, "SELECT")).stderr).toContain("rejects connection");
     expect(await findings()).toEqual([]);
-    await cluster.administer("postgres", "DROP ROLE chief");
+
+    await cluster.operate("guacamole role set chief && guacamole role rotate chief --overlap 0s");
+    const [forLogins] = await findings();
+    await cluster.operate(forLogins?.command ?? "false");
+    expect(await findings()).toEqual([]);
+    await cluster.operate("guacamole role drop chief --yes");
   });
 };

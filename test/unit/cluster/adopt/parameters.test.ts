@@ -137,7 +137,7 @@ describe("the parameters of a takeover", () => {
     const refusedHosts = (primary: string, standby: string, own: PlannedHostSettings = free) => {
       const [one, two] = [settings({ listen_addresses: primary }), settings({ listen_addresses: standby })];
       const { obstacles = [] } = planParameters(takeoverOf(one, [two, null], [{ own }, { own }, { own }]));
-      return obstacles.map((text) => /listen = "10.0.0.(\d):5432".* of (m\1)/.exec(text)?.[2]);
+      return obstacles.map((text) => /guacamole.toml of (m\d)/.exec(text)?.[1]);
     };
     expect(refusedHosts("localhost, 10.0.0.1", "*")).toEqual(["m1", "m2", "m3"]);
     expect(refusedHosts("", "")).toEqual(["m1", "m2", "m3"]);
@@ -146,6 +146,18 @@ describe("the parameters of a takeover", () => {
     const withIpv6 = { ...free, primary: { ...OWN.primary, listen_addresses: "*" } };
     expect(refusedHosts("::, 0.0.0.0", "0.0.0.0", withIpv6)).toEqual(["m2"]);
     expect(refusedHosts("localhost", "localhost", { ...free, isListenChosen: true })).toEqual([]);
+  });
+
+  test("advise no address in a network that was closed", () => {
+    const own = { ...OWN, whyNoPort: null };
+    const advisedFor = (listen_addresses: string) => {
+      const takeover = takeoverOf(settings({ listen_addresses }), [null, null], [{ own }, { own }]);
+      return planParameters(takeover).obstacles?.map((text) => /listen = "(.*?)"/.exec(text)?.[1]);
+    };
+    expect(advisedFor("localhost,10.0.0.1")).toEqual(["10.0.0.1:5432", "10.0.0.2:5432"]);
+    expect(advisedFor("localhost,192.168.0.1")).toEqual(["192.168.0.1:5432", "ADDRESS:5432"]);
+    expect(advisedFor("::1, fd00::1")).toEqual(["[fd00::1]:5432", "ADDRESS:5432"]);
+    expect(advisedFor("localhost")).toEqual(["ADDRESS:5432", "ADDRESS:5432"]);
   });
 });
 
