@@ -59,7 +59,7 @@ function joinObjects(options: readonly Schema[]): Schema {
   const namesOf = ({ properties = {} }: Schema) => Object.keys(properties);
   const names = [...new Set(options.flatMap(namesOf))];
   const fieldOf = (name: string) => ({
-    anyOf: options.flatMap(({ properties }) => properties?.[name] ?? []),
+    anyOf: options.map(({ properties }) => properties?.[name]).filter((each) => each !== undefined),
   });
   const required = names.filter((name) => options.every((each) => each.required?.includes(name)));
   const forms = options.map(

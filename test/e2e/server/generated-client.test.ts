@@ -21,27 +21,30 @@ describeLife(
   (part) => {
     let api: Awaited<ReturnType<typeof connect>>;
 
-    part("prefills Swagger UI with a database and a role that come into force on a new cluster", async (life) => {
-      await life.bringUp();
-      api = await connect(life);
-      const headers = { authorization: `Bearer ${life.token}`, "content-type": "application/json" };
-      // The database comes first, so that it cannot rely on the role.
-      const puts = ["databases", "roles"].flatMap((kind) =>
-        operationsOf(api.document).filter(({ name }) => name === `PUT /v1/access/${kind}/{name}`),
-      );
-      expect(puts).toHaveLength(2);
-      for (const put of puts) {
-        const url = api.baseUrl + examplePath(put);
-        const [first] = Object.values(put.requestBody?.content["application/json"]?.examples ?? {});
-        const answer = await api.send(url, { method: "PUT", headers, body: JSON.stringify(first?.value) });
-        expect(first).toBeDefined();
-        expect(answer.ok, await answer.text()).toBe(true);
-        await life.until(`${put.path} is in force`, async () => {
-          const { state } = (await (await api.send(url, { headers })).json()) as { state: string };
-          return state === "in-force";
-        });
-      }
-    });
+    part(
+      "prefills Swagger UI with a database and a role that come into force on a new cluster",
+      async (life) => {
+        await life.bringUp();
+        api = await connect(life);
+        const headers = { authorization: `Bearer ${life.token}`, "content-type": "application/json" };
+        // The database comes first, so that it cannot rely on the role.
+        const puts = ["databases", "roles"].flatMap((kind) =>
+          operationsOf(api.document).filter(({ name }) => name === `PUT /v1/access/${kind}/{name}`),
+        );
+        expect(puts).toHaveLength(2);
+        for (const put of puts) {
+          const url = api.baseUrl + examplePath(put);
+          const [first] = Object.values(put.requestBody?.content["application/json"]?.examples ?? {});
+          const answer = await api.send(url, { method: "PUT", headers, body: JSON.stringify(first?.value) });
+          expect(first).toBeDefined();
+          expect(answer.ok, await answer.text()).toBe(true);
+          await life.until(`${put.path} is in force`, async () => {
+            const { state } = (await (await api.send(url, { headers })).json()) as { state: string };
+            return state === "in-force";
+          });
+        }
+      },
+    );
 
     part("gives a client that compiles, and whose changes reach PostgreSQL", async (life) => {
       const directory = join(life.cluster.member("m1").directory, "client");

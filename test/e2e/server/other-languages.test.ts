@@ -10,23 +10,51 @@ import { C_SHARP, PYTHON_CLIENT, validateWithPydantic } from "../../support/gene
 import { examplePath, type OpenApi, operationsOf } from "../../support/openapi-requests.ts";
 
 /** This cluster has no shared secret and no other site, and is not from a backup. A token has no session. */
-const REFUSED = ["/v1/console/session", "/v1/members/meet", "/v1/recover", "/v1/site/handover", "/v1/site/promotion"];
+const REFUSED = [
+  "/v1/console/session",
+  "/v1/members/meet",
+  "/v1/recover",
+  "/v1/site/handover",
+  "/v1/site/promotion",
+];
 
-const RULE = { type: "hostssl", databases: ["sales"], users: ["app"], address: "all", method: "scram-sha-256" };
+const RULE = {
+  type: "hostssl",
+  databases: ["sales"],
+  users: ["app"],
+  address: "all",
+  method: "scram-sha-256",
+};
 
 /** The items have the names of the document's examples. */
 const FURNITURE: readonly (readonly [method: string, path: string, body?: object])[] = [
   ["PATCH", "/v1/parameters", { cluster: { work_mem: "8MB", jit: false, random_page_cost: 1.5 } }],
-  ["PUT", "/v1/access/roles/app", { login: true, password: "only for this test", memberOf: { first: "admin" }, validUntil: null }],
-  ["PUT", "/v1/access/databases/sales", { owner: "app", privileges: { public: [], second: ["connect"] }, extensions: { hstore: {} } }],
+  [
+    "PUT",
+    "/v1/access/roles/app",
+    { login: true, password: "only for this test", memberOf: { first: "admin" }, validUntil: null },
+  ],
+  [
+    "PUT",
+    "/v1/access/databases/sales",
+    { owner: "app", privileges: { public: [], second: ["connect"] }, extensions: { hstore: {} } },
+  ],
   ["POST", "/v1/access/hba/rules", { name: "sales-app", ...RULE }],
-  ["POST", "/v1/access/hba/ident-maps", { name: "staff", map: "krb", systemUser: "ann", databaseUser: "app" }],
+  [
+    "POST",
+    "/v1/access/hba/ident-maps",
+    { name: "staff", map: "krb", systemUser: "ann", databaseUser: "app" },
+  ],
   ["POST", "/v1/access/break-glass", { reason: "a test of generated clients", address: "127.0.0.1" }],
   ["PUT", "/v1/maintenance-window", { schedule: "0 3 * * 0", duration: "1h", restartPending: false }],
   ["PUT", "/v1/replication/slots/backup"],
   ["PUT", "/v1/replication/publications/sales/orders", { allTables: true }],
   ["PUT", "/v1/replication/consumers/sales/orders", {}],
-  ["PUT", "/v1/replication/subscriptions/sales/orders", { source: { database: "postgres" }, publications: ["orders"] }],
+  [
+    "PUT",
+    "/v1/replication/subscriptions/sales/orders",
+    { source: { database: "postgres" }, publications: ["orders"] },
+  ],
 ];
 
 const CLIENTS = [C_SHARP, PYTHON_CLIENT];
@@ -50,7 +78,10 @@ describeLife(
       const since = new Date().toISOString();
       expect(await api.sql("DROP TABLE orders", "mirror")).toBe("");
       ({ id } = (await api.must({ method: "POST", path: "/v1/restore/searches", body: { since } })).body);
-      await life.until("the search has ended", async () => (await api.read(`/v1/operations/${id}`)).status !== "running");
+      await life.until(
+        "the search has ended",
+        async () => (await api.read(`/v1/operations/${id}`)).status !== "running",
+      );
       for (const [method, path, body] of FURNITURE) await api.must({ method, path, body });
       await api.settle();
     });
@@ -63,7 +94,10 @@ describeLife(
         const given = {
           ...connectionTo(life),
           arguments: Object.fromEntries(
-            reads.map(({ key, parameters }) => [key, Object.fromEntries(parameters.map((each) => [each.name, each.example ?? id]))]),
+            reads.map(({ key, parameters }) => [
+              key,
+              Object.fromEntries(parameters.map((each) => [each.name, each.example ?? id])),
+            ]),
           ),
         };
         await Bun.write(join(directory, "given.json"), JSON.stringify(given));
@@ -76,7 +110,10 @@ describeLife(
         );
         const made = `SELECT rolconnlimit, rolconfig, has_database_privilege(oid, '${name}', 'create'),
           (SELECT auth_method FROM pg_hba_file_rules WHERE database = '{${name}}') FROM pg_roles WHERE rolname = '${name}'`;
-        await life.until("PostgreSQL has the changes", async () => (await api.sql(made)) === "7|{jit=off}|t|scram-sha-256");
+        await life.until(
+          "PostgreSQL has the changes",
+          async () => (await api.sql(made)) === "7|{jit=off}|t|scram-sha-256",
+        );
       });
 
     part("datamodel-code-generator's models for Python accept the answers", async (life) => {

@@ -62,8 +62,24 @@ export async function validateWithPydantic(
   directory: string,
   answers: readonly (readonly [path: string, title: string, body: string])[],
 ): Promise<readonly string[]> {
-  const options = ["--input-file-type", "openapi", "--output-model-type", "pydantic_v2.BaseModel", "--strict-nullable"];
-  await runIn(directory, PYTHON, "-m", "datamodel_code_generator", "--input", "openapi.json", "--output", "models.py", ...options);
+  const options = [
+    "--input-file-type",
+    "openapi",
+    "--output-model-type",
+    "pydantic_v2.BaseModel",
+    "--strict-nullable",
+  ];
+  await runIn(
+    directory,
+    PYTHON,
+    "-m",
+    "datamodel_code_generator",
+    "--input",
+    "openapi.json",
+    "--output",
+    "models.py",
+    ...options,
+  );
   await Bun.write(join(directory, "answers.json"), JSON.stringify(answers));
   copyFileSync(join(PROGRAMS, "validate.py"), join(directory, "validate.py"));
   return runIn(directory, PYTHON, "validate.py");
@@ -82,7 +98,11 @@ async function runIn(directory: string, ...command: readonly string[]): Promise<
     DOTNET_SYSTEM_GLOBALIZATION_INVARIANT: "1",
     DOTNET_TieredPGO: "0",
   };
-  const { exitCode, stdout, stderr } = await Bun.$`nice ${command}`.cwd(directory).env(environment).nothrow().quiet();
+  const { exitCode, stdout, stderr } = await Bun.$`nice ${command}`
+    .cwd(directory)
+    .env(environment)
+    .nothrow()
+    .quiet();
   if (exitCode !== 0) throw new Error(`${command.join(" ")}: ${`${stdout}${stderr}`.slice(-4000)}`);
   return stdout.toString().trim().split("\n");
 }

@@ -10,6 +10,7 @@ import { createReachableDirectory } from "../../../src/demo/reachable.ts";
 import { APPLICATIONS_DIRECTORY } from "../applications/install.ts";
 import { LATER_PGBACKREST_DIRECTORY } from "../backup/later-pgbackrest.ts";
 import { SEAWEEDFS_DIRECTORY } from "../backup/s3-store.ts";
+import { GENERATORS_DIRECTORY } from "../generated-clients/install.ts";
 import { EMULATOR_DIRECTORY } from "../hosts/arm64-emulator.ts";
 import { debianBase } from "../hosts/debian-base.ts";
 import { STOCK_IMAGES } from "../hosts/stock-images.ts";
@@ -51,6 +52,7 @@ const LINKED: readonly string[] = [
   SEAWEEDFS_DIRECTORY,
   EMULATOR_DIRECTORY,
   APPLICATIONS_DIRECTORY,
+  GENERATORS_DIRECTORY,
   NEIGHBOURS_DIRECTORY,
   NEWEST_ANSIBLE.directory,
   relative(ROOT, debianBase(12)),

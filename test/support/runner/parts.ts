@@ -468,6 +468,11 @@ export function needsNeighbours({ path }: TestRun): boolean {
   return "test/e2e/status/patroni-neighbours.test.ts".startsWith(path.replace(/^\.\//, ""));
 }
 
+/** Whether a run includes the test that generates clients for other languages. */
+export function needsClientGenerators({ path }: TestRun): boolean {
+  return "test/e2e/server/other-languages.test.ts".startsWith(path.replace(/^\.\//, ""));
+}
+
 /** Whether a run includes the test that uses pgvector. */
 export function needsPgvector({ path }: TestRun): boolean {
   return "test/e2e/parameters/extensions.test.ts".startsWith(path.replace(/^\.\//, ""));

@@ -15,6 +15,7 @@ import { fetchProjectTools } from "../../project/tools.ts";
 import { fetchApplications } from "../applications/install.ts";
 import { fetchLaterPgBackRest } from "../backup/later-pgbackrest.ts";
 import { fetchSeaweedFs } from "../backup/s3-store.ts";
+import { fetchClientGenerators } from "../generated-clients/install.ts";
 import { makeGuestBase } from "../guest/guest-root.ts";
 import { needsArm64, prepareArm64 } from "../hosts/arm64-emulator.ts";
 import { type DebianRelease, makeDebianBase, whyNoDebian } from "../hosts/debian-base.ts";
@@ -41,6 +42,7 @@ import {
   fileByFile,
   LONG_PARTS,
   needsApplications,
+  needsClientGenerators,
   needsDebian,
   needsGuest,
   needsImages,
@@ -206,6 +208,7 @@ async function main(args: string[]): Promise<number> {
     if (all.some((run) => isWanted(companion, { ...process.env, ...run.environment })))
       prepare(() => say(fetchNewest(companion)));
   if (all.some(needsApplications)) prepare(fetchApplications);
+  if (all.some(needsClientGenerators)) prepare(fetchClientGenerators);
   if (all.some(needsPatroni)) prepare(fetchPatroni);
   if (all.some(needsNeighbours)) prepare(fetchNeighbours);
   if (!isForChanges && all.some(needsKubernetes)) prepare(fetchKubernetes);
