@@ -9,6 +9,7 @@ import { ImpactSchema, UNLOGGED_TABLES_FIELDS } from "../http/impact-document.ts
 import { instant, NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 import { ClusterSchema, WarningSchema } from "../status/cluster-documents.ts";
 import { SyncStandbysSchema } from "./policy-documents.ts";
+import { PredictionSchema, WritesSchema } from "./prediction-document.ts";
 
 export const FailoverSchema = t.Object(
   {
@@ -127,7 +128,9 @@ export const ExplanationSchema = t.Object(
       t.Literal("commits-weaker"),
       t.Literal("failover"),
       t.Literal("held"),
+      t.Literal("unknown"),
     ]),
+    writes: t.Optional(WritesSchema),
     isWritableUnknown: t.Optional(
       t.Literal(true, {
         description: "As in GET /v1/cluster. The outcome `goes-on` is then only an assumption",
@@ -195,7 +198,7 @@ export const ExplanationSchema = t.Object(
     leader: orNull(
       t.Object({ by: t.String(), reason: t.String(), text: t.String(), wayOut: orNull(t.String()) }),
     ),
-    ifLost: t.Array(t.Object({ member: t.String(), outcome: t.String(), sentence: t.String() }), {
+    ifLost: t.Array(PredictionSchema, {
       description: "The prediction for losing each member, if the request names none",
     }),
     seenAgoMs: t.Record(t.String(), t.Number(), {

@@ -8,10 +8,10 @@ import { writeDowntimeMsOf } from "../../cluster/failover/write-downtime.ts";
 import type { Member } from "../../cluster/member.ts";
 import { type ClusterState, type FailoverRecord, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, leaderViewOf } from "../../decision/cluster-snapshot.ts";
-import { explain } from "../../decision/failover/explain.ts";
 import { impactOf } from "../../decision/failover/impact.ts";
 import { manualFailover } from "../../decision/failover/manual-failover.ts";
 import { choicesOf, warningsOf } from "../../decision/failover/offer-loss.ts";
+import { predictLoss } from "../../decision/failover/prediction.ts";
 import { isReason, REASONS } from "../../decision/reasons.ts";
 import { describeAuthor } from "../http/describe-operation.ts";
 import { command, read } from "../http/endpoint.ts";
@@ -154,7 +154,7 @@ function lossToAccept(
   const { state } = snapshot;
   // The state refuses such a token with its own reason.
   if (shown.epoch !== state.reign?.epoch || shown.expiresAtMs < snapshot.nowWallMs) return shown;
-  const { offer } = explain(snapshot, []);
+  const { offer } = predictLoss(snapshot, []);
   if (offer === null) {
     const { sentence, wayOut } = describeExplanation(snapshot, []);
     throw conflict("stale-loss", `There is no loss to accept now. ${sentence} Nothing was changed.`, wayOut);

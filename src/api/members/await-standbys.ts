@@ -4,12 +4,10 @@
  * a switchover until it acknowledges commits.
  */
 
-import {
-  standbysAbleToAcknowledge,
-  whyNotSynchronous,
-} from "../../cluster/failover/non-synchronous-standbys.ts";
+import { whyNotSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
 import type { Member } from "../../cluster/member.ts";
 import { type ClusterSnapshot, reachablePrimaryOf } from "../../decision/cluster-snapshot.ts";
+import { reliableStandbyIds } from "../../decision/failover/prediction.ts";
 import { OBSTACLE_POLL_MS, OBSTACLE_WAIT_MS_MAX } from "../failover/switchover-target.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
@@ -39,7 +37,7 @@ function isOtherStandbyExpected(snapshot: ClusterSnapshot, { id }: Member): bool
   const { state } = snapshot;
   const [reign, primary] = [state.reign, reachablePrimaryOf(snapshot)];
   if (reign === null || primary === null) return false;
-  const excludedIds = [id, reign.primaryId, ...standbysAbleToAcknowledge(snapshot, reign, primary)];
+  const excludedIds = [id, reign.primaryId, ...reliableStandbyIds(snapshot, id)];
   return state.members.some(
     (other) =>
       other.kind === "data" &&

@@ -1,7 +1,6 @@
 import { t } from "elysia";
 import type { Change } from "../../cluster/command.ts";
 import { whyMemberDataUnknown } from "../../cluster/failover/known-data.ts";
-import { standbysAbleToAcknowledge } from "../../cluster/failover/non-synchronous-standbys.ts";
 import { OPERATION_RULES } from "../../cluster/history/operation-table.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
 import { RELOAD } from "../../cluster/members/calls.ts";
@@ -15,6 +14,7 @@ import {
   reachablePrimaryOf,
   statusOf,
 } from "../../decision/cluster-snapshot.ts";
+import { reliableStandbyIds } from "../../decision/failover/prediction.ts";
 import { cancelReinit } from "../../decision/replication/failed-copies.ts";
 import { isOnlyWaitingForStream } from "../../decision/replication/stuck-standby.ts";
 import { type Caller, includesScope } from "../http/access.ts";
@@ -292,7 +292,7 @@ function whyCommitsStallWithout(
   const [reign, primary] = [snapshot.state.reign, reachablePrimaryOf(snapshot)];
   if (reign === null || primary === null) return null;
   return whyCommitsWouldStall(snapshot.state, reign, member, {
-    acknowledging: standbysAbleToAcknowledge(snapshot, reign, primary),
+    acknowledging: reliableStandbyIds(snapshot, member.id),
     restartedFirst: targets.filter(({ id }) => {
       const postgres = statusOf(snapshot, id)?.postgres;
       return postgres?.kind === "standby" && isOnlyWaitingForStream(postgres);

@@ -1,8 +1,5 @@
-import type { MemberId } from "../../base/ids.ts";
-import { standbysAbleToAcknowledge } from "../../cluster/failover/non-synchronous-standbys.ts";
 import type { Member } from "../../cluster/member.ts";
-import { wouldCommitsWait } from "../../cluster/spec/spec.ts";
-import { type ClusterSnapshot, reachablePrimaryOf } from "../../decision/cluster-snapshot.ts";
+import { predictStop } from "../../decision/failover/prediction.ts";
 import { awaitSwitchoverTarget } from "../failover/switchover-target.ts";
 import { operation } from "../http/endpoint.ts";
 import { DRY_RUN_QUERY } from "../http/impact-document.ts";
@@ -78,29 +75,20 @@ async function requireStoppable(ports: ApiPorts, member: Member): Promise<void> 
   const snapshot = await awaitReplacementStandbys(
     ports,
     [member],
-    (current) => standbyShortageWithout(current, id) !== null,
+    (current) => predictStop(current, id).writes !== "available",
   );
-  const shortage = standbyShortageWithout(snapshot, id);
-  if (shortage === null) return;
+  const { writes, detail } = predictStop(snapshot, id);
+  if (writes === "available") return;
+  if (writes === "unknown")
+    throw conflict(
+      "stop-would-block",
+      `It is unknown whether commits would go on without ${name}: ${detail}. Nothing was stopped.`,
+      "Try again when 'guacamole status' shows that the other members respond.",
+    );
+  const { k } = snapshot.state.reign?.cohort ?? reign.cohort;
   throw conflict(
     "stop-would-block",
-    `Commits need ${shortage.k} synchronous ${shortage.k === 1 ? "standby" : "standbys"}, and without ${name} too few would be left: commits would wait. Nothing was stopped.`,
+    `Commits need ${k} synchronous ${k === 1 ? "standby" : "standbys"}, and without ${name} too few would be left: commits would wait. Nothing was stopped.`,
     "Add or start another member first, or let commits continue with fewer copies: 'guacamole topology set --on-quorum-loss degrade'.",
   );
-}
-
-/**
- * Returns the number `k` of synchronous standbys that commits need, if too few would remain without this
- * member. Returns null if commits can go on, or if no primary is seen.
- */
-function standbyShortageWithout(snapshot: ClusterSnapshot, id: MemberId): { readonly k: number } | null {
-  const { state } = snapshot;
-  const [reign, primary] = [state.reign, reachablePrimaryOf(snapshot)];
-  if (reign === null || primary === null) return null;
-  const { primaryId, cohort } = reign;
-  if (primaryId !== id && !cohort.standbyIds.includes(id)) return null;
-  const remainingIds = standbysAbleToAcknowledge(snapshot, reign, primary).filter((each) => each !== id);
-  // If the primary is stopped, one of the remaining standbys becomes primary, and is then no standby.
-  const remainingCount = remainingIds.length - (primaryId === id ? 1 : 0);
-  return wouldCommitsWait(state.spec, cohort.k, remainingCount) ? { k: cohort.k } : null;
 }

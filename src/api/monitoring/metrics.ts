@@ -19,7 +19,7 @@ import {
   statusOf,
   writability,
 } from "../../decision/cluster-snapshot.ts";
-import { failoverReadiness } from "../../decision/failover/failover-readiness.ts";
+import { predictPrimaryLoss } from "../../decision/failover/prediction.ts";
 import { tookMs } from "../backup/describe-jobs.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
@@ -200,8 +200,12 @@ const CLUSTER_METRICS: readonly Metric[] = [
   ),
   singleMetric(
     "failover_possible",
-    "1 if writes would resume automatically after the loss of the primary's host. Absent with only one PostgreSQL server.",
-    (view) => failoverReadiness(view)?.isPossible,
+    "1 if writes would resume automatically after the loss of the primary's host, and 0 if they would not or if that is unknown. Absent with only one PostgreSQL server.",
+    (view) => {
+      // A gap in the series would resolve an alert that fires, so an unknown answer counts as 0.
+      const predicted = predictPrimaryLoss(view);
+      return predicted === null ? undefined : predicted.writes === "available";
+    },
   ),
   labelledMetric(
     "warning",

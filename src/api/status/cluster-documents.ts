@@ -9,6 +9,7 @@ import { WORKLOADS } from "../../cluster/parameters/suggest-parameters.ts";
 import { ArchiveSchema } from "../backup/archive-documents.ts";
 import { JobSchema } from "../backup/job-documents.ts";
 import { DurabilitySchema, SyncStandbysSchema, zoneName } from "../failover/policy-documents.ts";
+import { PredictionSchema } from "../failover/prediction-document.ts";
 import { ImpactSchema } from "../http/impact-document.ts";
 import { instant, memberName, NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 import { MemberSchema } from "../members/member-documents.ts";
@@ -136,6 +137,11 @@ export const ClusterSchema = t.Object(
       t.Literal(true, { description: "This is a copy of another cluster, for a drill or for staging" }),
     ),
     warnings: t.Array(WarningSchema, { description: "Everything that needs attention, the worst first" }),
+    ifLost: t.Optional(
+      t.Array(PredictionSchema, {
+        description: "The prediction for losing each member, as in GET /v1/explain",
+      }),
+    ),
     recentFailover: orNull(
       t.Object(
         { number: t.Number({ description: "As in GET /v1/history" }), at: instant, text: t.String() },

@@ -10,12 +10,13 @@ import {
   statusOf,
   writability,
 } from "../../decision/cluster-snapshot.ts";
-import { explain } from "../../decision/failover/explain.ts";
+import { predictLoss } from "../../decision/failover/prediction.ts";
 import { holdRemedyOf } from "../../decision/hold-remedies.ts";
 import { isReason } from "../../decision/reasons.ts";
 import { describeArchive } from "../backup/describe-archive.ts";
 import { describeJob } from "../backup/describe-jobs.ts";
 import { isStanzaPending } from "../backup/describe-stanza.ts";
+import { describeEachLoss } from "../failover/describe-prediction.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { describeMember } from "../members/describe-member.ts";
@@ -100,6 +101,7 @@ export function describeCluster(
     rehearsal: describeJob(state, "rehearsal", clock.wallMs()),
     ...(state.isDrill === true ? { isDrill: true } : {}),
     warnings: describeWarnings(snapshot, toInstant(clock.wallMs())),
+    ifLost: describeEachLoss(snapshot),
     recentFailover: describeRecentFailover(state, clock.wallMs()),
     advice: describeAdvice(snapshot),
     upgradeFinishesAt: upgrade === null ? null : toInstant(upgrade.finishesAtMs),
@@ -159,7 +161,7 @@ function describeDecision(snapshot: ClusterSnapshot): ClusterDocument["decision"
 export function remedyForHold(snapshot: ClusterSnapshot, reason: string): string | null {
   if (reason === "not-initialized") return `${adviceWithoutPrimary(snapshot)}.`;
   const hasRemedy = isReason(reason) && holdRemedyOf(reason, true) !== null;
-  const remedy = hasRemedy ? holdRemedyOf(reason, explain(snapshot, []).offer !== null) : null;
+  const remedy = hasRemedy ? holdRemedyOf(reason, predictLoss(snapshot, []).offer !== null) : null;
   return remedyForObstacles(snapshot, reason, remedy);
 }
 

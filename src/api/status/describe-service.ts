@@ -6,6 +6,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import type { Member } from "../../cluster/member.ts";
 import { currentStatusOf } from "../../cluster/monitoring/current-status.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
 import { isPausedForUpgrade } from "../../cluster/site/exchange.ts";
 import { mayDegradeQuorum } from "../../cluster/spec/spec.ts";
 import { memberName } from "../../cluster/state.ts";
@@ -15,9 +16,11 @@ import {
   lacksStatusWithoutLeader,
   writability,
 } from "../../decision/cluster-snapshot.ts";
-import { explain } from "../../decision/failover/explain.ts";
-import { type FailoverReadiness, failoverReadiness } from "../../decision/failover/failover-readiness.ts";
+import { dataMembers } from "../../decision/cluster-view.ts";
+import type { ExplainedLoss } from "../../decision/failover/explain.ts";
+import { predictLoss, predictPrimaryLoss } from "../../decision/failover/prediction.ts";
 import { voterOfPair } from "../../decision/members/pair.ts";
+import { REASONS } from "../../decision/reasons.ts";
 import type { Warning } from "./warning.ts";
 
 /**
@@ -33,7 +36,7 @@ export function describeAvailabilityProblems(snapshot: ClusterSnapshot, isQuorum
   if (reign === null || operations.some(({ kind, status }) => kind === "initialize" && status === "running"))
     return [];
   const writes = writability(snapshot);
-  const failover = isQuorumLost ? null : failoverReadiness(snapshot);
+  const failover = isQuorumLost ? null : predictPrimaryLoss(snapshot);
   const warnings: Warning[] = [];
   if (!writes.isWritable)
     warnings.push({
@@ -48,19 +51,45 @@ export function describeAvailabilityProblems(snapshot: ClusterSnapshot, isQuorum
   // already explains that.
   if (failover === null || (!writes.isWritable && isPausedForUpgrade(state))) return warnings;
   const voterId = voterOfPair(state, snapshot.raft.voterIds);
-  if (voterId !== null) return [...warnings, describePair(snapshot, reign.primaryId, voterId, failover)];
-  if (!failover.isPossible) {
+  if (voterId !== null) return [...warnings, describePair(snapshot, reign, voterId, failover)];
+  // An unknown answer keeps the warning too, because its end would be reported as a recovery.
+  if (failover.writes !== "available") {
+    const lacksThirdServer =
+      failover.outcome === "failover" && failover.detail === null && dataMembers(state).length === 2;
     const unreachableList = unreachableMembers(snapshot)
       .map(({ name }) => name)
       .join(", ");
     warnings.push({
       code: "no-failover",
       reporters: [],
-      text: `The cluster would not recover by itself from a failure of its current primary${unreachableList === "" ? "" : `, while ${unreachableList} cannot be reached`}. ${failover.reason}`,
-      hint: `${unreachableList === "" ? "" : `Bring ${unreachableList} back. `}${failover.lacksStandbys ? `${DEGRADE_HINT} ` : ""}'guacamole explain --lost ${memberName(state, reign.primaryId)}' shows what would happen if the primary failed now.`,
+      text:
+        failover.writes === "unknown"
+          ? `It is unknown whether the cluster would recover by itself from a failure of its current primary: ${failover.detail}.`
+          : `The cluster would not recover by itself from a failure of its current primary${unreachableList === "" ? "" : `, while ${unreachableList} cannot be reached`}. ${whyWritesStayBlocked(snapshot, reign, failover)}`,
+      hint: `${unreachableList === "" ? "" : `Bring ${unreachableList} back. `}${lacksThirdServer ? `${DEGRADE_HINT} ` : ""}'guacamole explain --lost ${memberName(state, reign.primaryId)}' shows what would happen if the primary failed now.`,
     });
   }
   return warnings;
+}
+
+/** Returns a sentence on why writes would not resume after the loss of the primary. */
+function whyWritesStayBlocked(
+  { state }: ClusterSnapshot,
+  reign: EpochState,
+  { reason, detail, successorId }: ExplainedLoss,
+): string {
+  const primary = memberName(state, reign.primaryId);
+  if (successorId !== null)
+    return detail === null
+      ? `${memberName(state, successorId)} would take over, but its commits would be blocked: too few standbys would be left.`
+      : `${detail}.`;
+  if (reason === "majority-lost")
+    return `If the primary ${primary} fails, too few voting members are left for a quorum.`;
+  if (reason === "waiting-for-pledges" && reign.cohort.k === 0 && reign.cohort.isLeased !== true)
+    return `Commits wait for no standby, so only the primary ${primary} is sure to have them all.`;
+  const why = reason === null ? "No member could take over." : REASONS[reason];
+  const sentence = `If the primary ${primary} is lost, no standby is promoted. ${why}`;
+  return detail === null ? sentence : `${sentence} (${detail})`;
 }
 
 export const DEGRADE_HINT =
@@ -72,18 +101,21 @@ export const DEGRADE_HINT =
  */
 function describePair(
   snapshot: ClusterSnapshot,
-  primaryId: MemberId,
+  reign: EpochState,
   voterId: MemberId,
-  failover: FailoverReadiness,
+  failover: ExplainedLoss,
 ): Warning {
   const { state } = snapshot;
-  const stopsWrites = (id: MemberId) =>
-    id === primaryId ? !failover.isPossible : explain(snapshot, [id]).outcome === "commits-wait";
+  const { primaryId } = reign;
+  const stopsWrites = (id: MemberId) => predictLoss(snapshot, [id]).writes !== "available";
   const names = state.members.filter(({ id }) => stopsWrites(id)).map(({ name }) => name);
   const isPrimaryVoter = voterId === primaryId;
   const voter = `the ${isPrimaryVoter ? "primary" : "standby"} ${memberName(state, voterId)}`;
   const moveHint = ` 'guacamole member promote-voter ${memberName(state, primaryId)}' moves the vote to the primary.`;
-  const obstacle = isPrimaryVoter || failover.isPossible ? "" : ` ${failover.reason}`;
+  const obstacle =
+    isPrimaryVoter || failover.writes !== "blocked"
+      ? ""
+      : ` ${whyWritesStayBlocked(snapshot, reign, failover)}`;
   return {
     code: "no-failover",
     reporters: [],

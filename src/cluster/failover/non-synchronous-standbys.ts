@@ -1,11 +1,9 @@
 /** Determines which standbys are deliberately not synchronous standbys, however well they keep up. */
 import type { MemberId } from "../../base/ids.ts";
 import type { Member } from "../member.ts";
-import type { MemberStatus, PrimaryStatus } from "../observation.ts";
+import type { MemberStatus } from "../observation.ts";
 import { delayOf } from "../replication/delays.ts";
 import { preferredUpstreams } from "../replication/upstreams.ts";
-import type { EpochState } from "../safety/epoch-state.ts";
-import { streamingStandbysOf } from "../safety/writable.ts";
 import { prefersCrossZoneStandbys } from "../spec/spec.ts";
 import { type ClusterState, memberById, memberName } from "../state.ts";
 import { type FitnessView, whyUnfitForSomeClients } from "../status/fitness.ts";
@@ -56,24 +54,4 @@ export function whyNotSynchronous(state: ClusterState, primaryId: MemberId, memb
   if (prefersCrossZoneStandbys(state.spec) && !isInOtherZone(state, primaryId, member))
     return "is in the primary's zone, and may lack commits that only other zones have (--across-zones)";
   return null;
-}
-
-/**
- * Returns the streaming standbys that acknowledge commits, or that would do so if another standby were lost.
- * The second group consists of reserve standbys, which are left out of the synchronous standbys only while
- * enough others are available.
- */
-export function standbysAbleToAcknowledge(
-  view: FitnessView & { readonly state: ClusterState },
-  { cohort, primaryId }: EpochState,
-  primary: PrimaryStatus,
-): readonly MemberId[] {
-  const { state } = view;
-  const candidates = state.members.filter((member) => {
-    const isReserve =
-      isReserveStandby(view, member, view.observations.get(member.id)?.status) &&
-      whyNotSynchronous(state, primaryId, member) === null;
-    return isReserve || cohort.standbyIds.includes(member.id);
-  });
-  return streamingStandbysOf(state, { ...cohort, standbyIds: candidates.map(({ id }) => id) }, primary);
 }

@@ -13,11 +13,11 @@ export function clusterFingerprintOf({
   isWritable,
   decision,
   warnings,
+  ifLost = [],
 }: ClusterDocument): string {
   const states = members.map(({ name, state, vote }) => [name, state, vote]);
-  // A lost member counts as a voter until the heartbeat timeout, and then only the text of this warning
-  // changes. Its numbers are left out, because a lag or an age would change the string every second.
-  const obstacle = warnings.find(({ code }) => code === "no-failover")?.text.replaceAll(/\d+/g, "");
+  // The sentences and times are left out, because a lag would change the string every second.
+  const predictions = ifLost.map(({ outcome, writes, successor }) => [outcome, writes, successor]);
   return JSON.stringify([
     states,
     reign,
@@ -27,6 +27,6 @@ export function clusterFingerprintOf({
     isWritable,
     decision?.reason,
     warnings.map(({ code }) => code),
-    obstacle,
+    predictions,
   ]);
 }

@@ -35,6 +35,8 @@ export function summarizeOutcome({
       return { tone: "bad", summary: "Commits wait" };
     case "held":
       return { tone: "bad", summary: "No failover" };
+    case "unknown":
+      return { tone: "unknown", summary: "Unknown" };
     case "no-primary":
       return { tone: "plain", summary: "There is no primary yet" };
   }

@@ -6,15 +6,12 @@
  */
 
 import type { MemberId } from "../../base/ids.ts";
-import { standbysAbleToAcknowledge } from "../../cluster/failover/non-synchronous-standbys.ts";
 import { forecastReplay, type ReplayForecast } from "../../cluster/failover/replay-forecast.ts";
 import { electionMsOf, failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
-import type { PrimaryStatus } from "../../cluster/observation.ts";
+import { asSeenByClients, type PrimaryStatus } from "../../cluster/observation.ts";
 import type { EpochState, SyncStandbys } from "../../cluster/safety/epoch-state.ts";
-import { streamingStandbysOf } from "../../cluster/safety/writable.ts";
-import { mayDegradeQuorum } from "../../cluster/spec/spec.ts";
+import { mayDegradeQuorum, wouldCommitsWait } from "../../cluster/spec/spec.ts";
 import { type FailoverRecord, leaseMsOf, memberName } from "../../cluster/state.ts";
-import { type ClusterSnapshot, leaderViewOf } from "../cluster-snapshot.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import {
   couldPledge,
@@ -26,8 +23,14 @@ import {
 import type { Reason } from "../reasons.ts";
 import { needsLease } from "../safety/quorum.ts";
 import { chooseSuccessor } from "./choose-successor.ts";
+import { spareStandbyIds } from "./first-rule.ts";
 import { holdWithoutSuccessor, withholdFailover } from "./holds.ts";
 import type { LossyPromotionOption } from "./offer-loss.ts";
+import { hasDiskProblem } from "./suspicion.ts";
+import { acknowledgingIds, workingStandbyIds } from "./working-standbys.ts";
+
+/** Whether the cluster accepts writes after a loss without a person's help, at once or after a failover. */
+export type Writes = "available" | "blocked" | "unknown";
 
 export interface ExplainedLoss {
   readonly outcome: /** There is no primary. */
@@ -42,7 +45,10 @@ export interface ExplainedLoss {
     | "commits-weaker"
     | "failover"
     /** The leader would hold: either it would not start a failover, or it would find no successor. */
-    | "held";
+    | "held"
+    /** The effect depends on something that cannot be seen now, which `detail` names. */
+    | "unknown";
+  readonly writes: Writes;
   /**
    * The reason why a failover is held, or why commits wait or need fewer standbys. Null if there is no such
    * reason.
@@ -74,7 +80,7 @@ export interface MemberReplay extends ReplayForecast {
   readonly memberId: MemberId;
 }
 
-const EMPTY_EXPLANATION = {
+export const EMPTY_EXPLANATION = {
   reason: null,
   detail: null,
   successorId: null,
@@ -99,13 +105,6 @@ const DEFAULT_FAILOVER_MS = 300;
 export const REPLAY_SHOWN_MS_MIN = 100;
 
 /**
- * Predicts the effect of losing these members, from the point of view of the member that took the snapshot.
- */
-export function explain(snapshot: ClusterSnapshot, lostIds: readonly MemberId[]): ExplainedLoss {
-  return explainLoss(leaderViewOf(snapshot), new Set(lostIds), snapshot.raft.leaderId);
-}
-
-/**
  * Predicts the effect of losing members.
  * @param lostIds the members whose hosts are lost at the same time. If empty, the present state is explained.
  * @param leaderId the present Raft leader, or null if it is unknown.
@@ -118,7 +117,13 @@ export function explainLoss(
   const { reign } = view.state;
   const isMajorityLeft = hasMajority(view, lostIds);
   if (reign === null)
-    return { ...EMPTY_EXPLANATION, outcome: "no-primary", reason: "not-initialized", isMajorityLeft };
+    return {
+      ...EMPTY_EXPLANATION,
+      outcome: "no-primary",
+      writes: "blocked",
+      reason: "not-initialized",
+      isMajorityLeft,
+    };
   const needsSuccessor = lostIds.has(reign.primaryId) || reign.fence !== null;
   if (!needsSuccessor)
     return { ...EMPTY_EXPLANATION, isMajorityLeft, ...explainCommits(view, reign, lostIds, isMajorityLeft) };
@@ -127,6 +132,7 @@ export function explainLoss(
     return {
       ...EMPTY_EXPLANATION,
       outcome: "held",
+      writes: "blocked",
       reason: failoverHold.reason,
       detail: failoverHold.detail,
       isMajorityLeft,
@@ -162,29 +168,58 @@ function explainCommits(
   reign: EpochState,
   lostIds: ReadonlySet<MemberId>,
   isMajorityLeft: boolean,
-): Pick<ExplainedLoss, "outcome" | "reason" | "detail"> {
-  const primary = view.observations.get(reign.primaryId)?.status.postgres;
-  const { k } = reign.cohort;
-  // A reserve standby joins the rule only if a majority is left to decide that.
-  const acknowledgingIds = (status: PrimaryStatus) =>
-    isMajorityLeft
-      ? standbysAbleToAcknowledge(view, reign, status)
-      : streamingStandbysOf(view.state, reign.cohort, status);
-  const streamingCount =
-    primary?.kind === "primary" ? acknowledgingIds(primary).filter((id) => !lostIds.has(id)).length : 0;
+): Pick<ExplainedLoss, "outcome" | "writes" | "reason" | "detail"> {
   if (!isMajorityLeft && needsLease(view.state))
     return {
       outcome: "commits-wait",
+      writes: "blocked",
       reason: "waiting-for-lease",
       detail: "without a Raft majority it is not renewed",
     };
-  if (streamingCount >= k) {
+  const remainingIds = standbysToCountOn(view, reign, isMajorityLeft).filter((id) => !lostIds.has(id));
+  if (remainingIds.length >= requiredCountOf(reign)) {
     const detail = isMajorityLeft ? null : `${NO_MAJORITY}; a healthy primary keeps running`;
-    return { outcome: "goes-on", reason: null, detail };
+    return { outcome: "goes-on", writes: "available", reason: null, detail };
   }
   return mayDegradeQuorum(view.state.spec) && isMajorityLeft
-    ? { outcome: "commits-weaker", reason: "cohort-weakening", detail: null }
-    : { outcome: "commits-wait", reason: "quorum-lost", detail: null };
+    ? { outcome: "commits-weaker", writes: "available", reason: "cohort-weakening", detail: null }
+    : { outcome: "commits-wait", writes: "blocked", reason: "quorum-lost", detail: null };
+}
+
+/** Predicts whether commits go on after a planned stop of one member's PostgreSQL, if `lostIds` are lost too. */
+export function writesAfterStop(view: ClusterView, id: MemberId, lostIds: readonly MemberId[]): Writes {
+  const { reign, spec } = view.state;
+  if (reign === null) return "available";
+  const isPrimary = reign.primaryId === id;
+  const standbyIds = standbysToCountOn(view, reign, true);
+  if (!isPrimary && !reign.cohort.standbyIds.includes(id) && !standbyIds.includes(id)) return "available";
+  const remainingIds = standbyIds.filter((each) => each !== id && !lostIds.includes(each));
+  // If the primary is stopped, one of the remaining standbys becomes primary, and is then no standby.
+  const remainingCount = Math.max(0, remainingIds.length - (isPrimary ? 1 : 0));
+  return wouldCommitsWait(spec, requiredCountOf(reign), remainingCount) ? "blocked" : "available";
+}
+
+/** Returns for how many standbys commits wait, now or as soon as a pending rule is in force. */
+function requiredCountOf({ cohort, pendingCohort }: EpochState): number {
+  return Math.max(cohort.k, pendingCohort?.k ?? 0);
+}
+
+/** Returns the standbys that would acknowledge this primary's commits. Only a majority can add one to the rule. */
+function standbysToCountOn(
+  view: ClusterView,
+  reign: EpochState,
+  isMajorityLeft: boolean,
+): readonly MemberId[] {
+  const primary = primaryStatusOf(view, reign);
+  if (primary === null) return [];
+  const joiningIds = isMajorityLeft ? workingStandbyIds(view, reign, primary) : [];
+  return [...new Set([...acknowledgingIds(view, reign, primary), ...joiningIds])];
+}
+
+function primaryStatusOf(view: ClusterView, { primaryId }: EpochState): PrimaryStatus | null {
+  const status = view.observations.get(primaryId)?.status;
+  const postgres = status === undefined ? null : asSeenByClients(status.postgres);
+  return postgres?.kind === "primary" ? postgres : null;
 }
 
 function explainSuccession(
@@ -192,13 +227,14 @@ function explainSuccession(
   reign: EpochState,
   lostIds: ReadonlySet<MemberId>,
   leaderId: MemberId | null,
-): Partial<ExplainedLoss> & Pick<ExplainedLoss, "outcome"> {
+): Partial<ExplainedLoss> & Pick<ExplainedLoss, "outcome" | "writes"> {
   const succession = chooseSuccessor(...viewAfterLoss(view, reign, lostIds));
   if (succession.kind !== "chosen") {
     const offer = "offer" in succession ? succession.offer : null;
     const { reason, detail } = holdWithoutSuccessor(view, reign, succession);
-    return { outcome: "held", reason, detail, offer };
+    return { outcome: "held", writes: "blocked", reason, detail, offer };
   }
+  const firstCommit = explainFirstCommit(view, reign, lostIds, succession.memberId, succession.cohort);
   const { spec } = view.state;
   // If the Raft leader is lost or unknown, nothing happens until a new leader is elected, which takes up to
   // this time.
@@ -210,17 +246,56 @@ function explainSuccession(
     ? Math.max(detectionMs, electionMs + leaseMsOf(view.state))
     : detectionMs;
   const replay = replaysBeforeFirstCommit(view, succession.memberId, succession.cohort);
+  // The standbys replay WAL while the leader waits for the heartbeat timeout, so the two times overlap.
+  const downtimeMs = Math.max(epochEndsMs, replay[0]?.ms ?? 0) + usualFailoverMs(view.state.failovers ?? []);
   return {
     outcome: "failover",
+    ...firstCommit,
     successorId: succession.memberId,
     cohort: succession.cohort,
     passedOver: succession.passedOver,
     detectionMs,
-    // The standbys replay WAL while the leader waits for the heartbeat timeout, so the two times overlap.
-    writableAfterMs: Math.max(epochEndsMs, replay[0]?.ms ?? 0) + usualFailoverMs(view.state.failovers ?? []),
+    writableAfterMs: firstCommit.writes === "blocked" ? null : downtimeMs,
     replay,
     loss: succession.loss,
   };
+}
+
+/** Predicts whether the successor gets promoted, and whether enough standbys then acknowledge its commits. */
+function explainFirstCommit(
+  view: ClusterView,
+  reign: EpochState,
+  lostIds: ReadonlySet<MemberId>,
+  successorId: MemberId,
+  cohort: SyncStandbys,
+): Pick<ExplainedLoss, "writes" | "detail"> {
+  const name = memberName(view.state, successorId);
+  const hasStuckReplay = (id: MemberId) => view.observations.get(id)?.status.checks?.isReplayStuck === true;
+  if (hasStuckReplay(successorId))
+    return {
+      writes: "blocked",
+      detail: `${name} would be chosen for promotion, but its WAL replay is stuck`,
+    };
+  const primary =
+    reign.fence === null && hasRecentContact(view, reign.primaryId) ? primaryStatusOf(view, reign) : null;
+  // Without a primary nobody streams, so all that can be told is which standbys run.
+  const runningIds = [successorId, ...cohort.standbyIds, ...spareStandbyIds(view, reign)].filter(
+    (id) => responsiveStandbyOf(view, id) !== null,
+  );
+  const workingIds = [
+    ...new Set(primary === null ? runningIds : workingStandbyIds(view, reign, primary)),
+  ].filter((id) => !lostIds.has(id) && !hasStuckReplay(id));
+  // A standby that receives no WAL falls behind with the next commit, so one of the working ones is promoted.
+  // Even `degrade` does not lower k of a first rule while the rule's standbys run (`replaceUnsettledRule`).
+  if (cohort.k > 0 && workingIds.length - 1 < cohort.k) return { writes: "blocked", detail: null };
+  if (hasDiskProblem(view, successorId))
+    return {
+      writes: "unknown",
+      detail: `${name} would be chosen for promotion, but its disk is full or stalled`,
+    };
+  return primary === null
+    ? { writes: "unknown", detail: "no primary is running that would show which standbys can stream" }
+    : { writes: "available", detail: null };
 }
 
 /**
@@ -297,13 +372,21 @@ function viewAfterLoss(
 }
 
 /**
+ * A failover whose steps take longer than this, from the fence to the first commit, has waited for something: a
+ * standby, a replay, a lease or a person.
+ */
+const UNHINDERED_FAILOVER_MS_MAX = 3_000;
+
+/**
  * Returns the median time from the fence to the first acknowledged commit in this cluster's earlier
- * failovers. Switchovers are left out, because their fence comes only when everything is ready.
+ * failovers. Switchovers are left out, because their fence comes only when everything is ready. So are failovers
+ * that have waited, because the prediction finds each wait in the present state.
  */
 export function usualFailoverMs(failovers: readonly FailoverRecord[]): number {
   const durationsMs = failovers
     .filter(({ kind }) => kind !== "switchover")
     .flatMap(({ phases }) => phases.filter(({ phase }) => phase === "writable").map(({ afterMs }) => afterMs))
+    .filter((afterMs) => afterMs <= UNHINDERED_FAILOVER_MS_MAX)
     .sort((a, b) => a - b);
   return durationsMs[Math.floor(durationsMs.length / 2)] ?? DEFAULT_FAILOVER_MS;
 }

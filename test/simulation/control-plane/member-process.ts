@@ -26,7 +26,8 @@ import type { LeaderActivity } from "../../../src/cluster/observation.ts";
 import { memberById } from "../../../src/cluster/state.ts";
 import { ObservationBoard } from "../../../src/consensus/status/observation-board.ts";
 import type { ClusterView } from "../../../src/decision/cluster-view.ts";
-import { explain } from "../../../src/decision/failover/explain.ts";
+import type { ExplainedLoss } from "../../../src/decision/failover/explain.ts";
+import { predictLoss } from "../../../src/decision/failover/prediction.ts";
 import { handleAddressReport } from "../../../src/host/members/report-addresses.ts";
 import { keepingLoops } from "../kept-wal/member-keeping.ts";
 import type { Group } from "./group.ts";
@@ -193,11 +194,11 @@ export class MemberProcess {
   }
 
   /** As the API asks it. */
-  explain(): ReturnType<typeof explain> {
+  explain(lostIds: readonly MemberId[] = []): ExplainedLoss {
     const { state, raft, appliedIndex, observations } = this.consensus;
     const [nowMs, nowWallMs] = [this.#clock().nowMs(), this.#clock().wallMs()];
     const own = { selfId: this.#host.id, selfStatus: null, seenLsn: this.#leader.primaryLsn };
-    return explain({ ...own, state, raft, appliedIndex, observations, nowMs, nowWallMs }, []);
+    return predictLoss({ ...own, state, raft, appliedIndex, observations, nowMs, nowWallMs }, lostIds);
   }
 
   // --- Its life ------------------------------------------------------------------------------------------------------

@@ -135,6 +135,8 @@ export class ModelPostgres {
   readonly slots = new Map<string, ModelSlot>();
   /** All its processes are stopped by a signal. */
   isFrozen = false;
+  /** Its WAL receiver reaches no other server, while its member and its own port work. */
+  isBehindFirewall = false;
   /** A cut of its network lets a probe's small packets pass, as a wrong MTU does. */
   getsSmallPackets = false;
   /** Somebody changed roles and databases so that it lets its member into none. */
@@ -669,7 +671,7 @@ export class ModelPostgres {
     const upstream = this.#world.at(host);
     const comesThrough =
       upstream !== null && this.#world.carries(upstream.name, this.name) && !upstream.isFrozen;
-    if (!comesThrough) {
+    if (!comesThrough || this.isBehindFirewall) {
       this.#awaitSign();
       return;
     }

@@ -86,6 +86,16 @@ export class Simulation {
     return this.#world.trace;
   }
 
+  /** The commits that clients were told of, the latest last. */
+  get acknowledged(): readonly WalRecord[] {
+    return this.#invariants.acknowledged;
+  }
+
+  /** The id of the latest record that a client has written. */
+  get writtenCount(): number {
+    return this.#records;
+  }
+
   get acknowledgedCount(): number {
     return this.#invariants.acknowledged.length;
   }

@@ -28,6 +28,7 @@ const paths = (...all: readonly string[]): Runs => all.map((path) => ({ path }))
 const HISTORIES = "test/simulation/control-plane/control-plane.test.ts";
 const HIDDEN_LOSSES = "test/simulation/control-plane/hidden-losses.test.ts";
 const UNTHEMED = "test/simulation/control-plane/unthemed.test.ts";
+const PREDICTIONS = "test/simulation/control-plane/predictions.test.ts";
 const SEARCHES = "test/simulation/exhaustive/searches.test.ts";
 const RAFT_HISTORIES = "test/simulation/raft/raft-simulation.test.ts";
 const RAFT_BUGS = "test/simulation/raft/known-bugs.test.ts";
@@ -157,6 +158,7 @@ const COMPUTING_TESTS: Runs = [
   ),
   ...units("main", "host", "config", "doctor", "recovery", "logging"),
   ...using({ CLUSTER_SEEDS: "16" }, paths(UNTHEMED, HIDDEN_LOSSES)),
+  ...using({ CLUSTER_SEEDS: "12" }, paths(PREDICTIONS)),
   ...filesIn("test/simulation/control-plane", "windows", "side-loops"),
   ...paths(
     "test/tidy",
@@ -279,7 +281,7 @@ const CROSS_PARTS = {
     // The pods share the weight of one cgroup, while Linux gives that weight to each session of another test. Beside those, a primary starves and is replaced.
     { path: `${PACKAGES}/kubernetes.test.ts`, needsAllCores: true },
   ],
-  histories: using({ CLUSTER_SEEDS: "672" }, paths(HISTORIES, UNTHEMED, HIDDEN_LOSSES)),
+  histories: using({ CLUSTER_SEEDS: "672" }, paths(HISTORIES, UNTHEMED, HIDDEN_LOSSES, PREDICTIONS)),
   searches: inShares(3, SEARCHES, { LARGE_SEARCHES: "1" }),
   soak: inShares(6, "test/soak/soak.test.ts"),
   "soak-judges": paths("test/soak/judges.test.ts"),

@@ -120,9 +120,9 @@ test("no warning displaces the doubt about writes", () => {
   });
 });
 
-test("a prediction is read again when the obstacle to a failover changes, but not when its lag grows", () => {
-  const fingerprintWith = (text: string) =>
-    clusterFingerprintOf({ ...HEALTHY, warnings: [{ ...NO_FAILOVER, text }] });
-  expect(fingerprintWith("Too few standbys.")).not.toBe(fingerprintWith("Too few voters."));
-  expect(fingerprintWith("It lags by 9 MB.")).toBe(fingerprintWith("It lags by 10 MB."));
+test("a prediction is read again when its answer changes, but not when its downtime grows", () => {
+  const fingerprintWith = (over: object) =>
+    clusterFingerprintOf({ ...HEALTHY, ifLost: HEALTHY.ifLost?.map((each) => ({ ...each, ...over })) ?? [] });
+  expect(fingerprintWith({ writes: "unknown" })).not.toBe(fingerprintWith({}));
+  expect(fingerprintWith({ writableAfterMs: 9_000, sentence: "Later." })).toBe(fingerprintWith({}));
 });

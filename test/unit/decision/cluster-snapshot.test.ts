@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
-import { explain } from "../../../src/decision/failover/explain.ts";
+import { predictLoss } from "../../../src/decision/failover/prediction.ts";
 import {
   clusterState,
   clusterView,
@@ -33,7 +33,7 @@ test("a primary that died before its host was lost: the commits that its standby
     ...times,
   };
   const ask = (seenLsn: number | null) =>
-    explain({ ...snapshot, seenLsn: seenLsn === null ? null : lsn(seenLsn) }, []);
+    predictLoss({ ...snapshot, seenLsn: seenLsn === null ? null : lsn(seenLsn) }, []);
 
   expect(ask(1_000)).toMatchObject({
     outcome: "held",

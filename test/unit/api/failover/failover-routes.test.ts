@@ -117,6 +117,7 @@ describe("POST /v1/failover", () => {
     fake.observations.delete(M3);
     fake.observations.set(M1, observed(statusOf(M1, PRIMARY)));
     fake.selfId = M2;
+    fake.local = statusOf(M2, STANDBY);
     const refused = await ask(fake, "POST", "/v1/failover", { to: "m2" });
     const { code, lossOffer } = await read<ProblemDocument>(refused);
     expect([refused.status, code]).toEqual([409, "stale-epoch"]);
@@ -199,6 +200,8 @@ describe("POST /v1/failover", () => {
       const fence = { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 };
       const members = [memberOf(M1, "m1"), memberOf(M2, "m2"), memberOf(M3, "m3", m3)];
       const fake = living({ members, reign: reignOf({ fence, cohort: { standbyIds: [], k: 0 } }) });
+      // The old primary's member answers the requests, but has no status.
+      fake.local = null;
       const standAt = (id: typeof M2, lsn: Lsn, extra = {}) =>
         fake.observations.set(
           id,

@@ -143,7 +143,12 @@ describe("POST /v1/restart", () => {
   test("with onlyIfPending, says to retry while a member has not applied the spec", async () => {
     const behind = (pending: readonly string[]) => {
       const fake = living(pending, { generation: 2 as Generation });
-      Object.assign(fake.ports, { clock: pollingClock() });
+      const hearAll = () => {
+        const nowMs = fake.ports.clock.nowMs();
+        for (const [id, each] of fake.observations)
+          fake.observations.set(id, { ...each, heardAtMs: nowMs, statusAtMs: nowMs });
+      };
+      Object.assign(fake.ports, { clock: pollingClock(hearAll) });
       return fake;
     };
     expect(await codeOf(behind([]), "/restart", { onlyIfPending: true })).toEqual([503, "pending-unknown"]);

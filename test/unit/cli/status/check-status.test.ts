@@ -38,7 +38,8 @@ test("a healthy cluster is OK", async () => {
 });
 
 test("a dead member is a warning, and so is the lack of a further failover; plain status still exits with 0", async () => {
-  member.fake.observations.set(M3, observed(statusOf(M3, STANDBY), { isConnected: false }));
+  const longAgo = { heardAtMs: -60_000, statusAtMs: -60_000 };
+  member.fake.observations.set(M3, observed(statusOf(M3, STANDBY), { isConnected: false, ...longAgo }));
   expect(await codes()).toEqual(["no-failover", "member-unreachable"]);
   await expectCheck(1, "WARNING");
   const { code, out } = await member.guacamole(["status"]);

@@ -7,7 +7,7 @@ import { DEFAULT_QUORUM, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.
 import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
 import { decideSyncStandbys } from "../../../../src/decision/failover/decide-sync-standbys.ts";
 import { explainLoss } from "../../../../src/decision/failover/explain.ts";
-import { failoverReadiness } from "../../../../src/decision/failover/failover-readiness.ts";
+import { predictPrimaryLoss } from "../../../../src/decision/failover/prediction.ts";
 import { judgePrimary } from "../../../../src/decision/failover/suspicion.ts";
 import {
   clusterState,
@@ -97,8 +97,5 @@ test("a failover counts as possible while it is ahead of the successor, because 
     raft: { voterIds, leaderId: id("m2") },
     observations: new Map([...observations, [id("m3"), ahead]]),
   };
-  expect(failoverReadiness(snapshot as unknown as ClusterSnapshot)).toEqual({
-    isPossible: true,
-    reason: null,
-  });
+  expect(predictPrimaryLoss(snapshot as unknown as ClusterSnapshot)?.writes).toBe("available");
 });

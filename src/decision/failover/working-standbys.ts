@@ -1,0 +1,49 @@
+/** Determines which standbys a prediction may count on to acknowledge commits. */
+import type { MemberId } from "../../base/ids.ts";
+import { isNeverSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
+import { shouldRun } from "../../cluster/member.ts";
+import type { PrimaryStatus } from "../../cluster/observation.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import {
+  STANDBY_STUCK_MS,
+  streamingStandbysOf,
+  syncStandbysInEffect,
+} from "../../cluster/safety/writable.ts";
+import { type ClusterView, dataMembers, isAboutToBeRecloned, responsiveStandbyOf } from "../cluster-view.ts";
+import { isReceivingWal } from "../replication/receives-wal.ts";
+import { connectionOf } from "../safety/settle-rule.ts";
+import { hasDiskProblem } from "./suspicion.ts";
+
+/** Returns the synchronous standbys that acknowledge commits now. They need neither their members nor a leader for that. */
+export function acknowledgingIds(
+  view: ClusterView,
+  reign: EpochState,
+  primary: PrimaryStatus,
+): readonly MemberId[] {
+  const rule = syncStandbysInEffect(view.state, reign, primary);
+  return streamingStandbysOf(view.state, rule, primary).filter((id) => storesWal(view, primary, id));
+}
+
+/**
+ * Returns the standbys that a leader could make synchronous, for this primary or the next. A server that merely
+ * runs is not among them: whatever keeps WAL from it now may keep the next primary's WAL from it too.
+ */
+export function workingStandbyIds(
+  view: ClusterView,
+  reign: EpochState,
+  primary: PrimaryStatus,
+): readonly MemberId[] {
+  return dataMembers(view.state)
+    .filter(
+      (member) =>
+        member.id !== reign.primaryId && shouldRun(member) && !isNeverSynchronous(view.state, member),
+    )
+    .filter((member) => isReceivingWal(view, reign, primary, member))
+    .map(({ id }) => id)
+    .filter((id) => responsiveStandbyOf(view, id) !== null)
+    .filter((id) => storesWal(view, primary, id) && !isAboutToBeRecloned(view, id));
+}
+
+function storesWal(view: ClusterView, primary: PrimaryStatus, id: MemberId): boolean {
+  return (connectionOf(view, primary, id)?.stuckMs ?? 0) < STANDBY_STUCK_MS && !hasDiskProblem(view, id);
+}

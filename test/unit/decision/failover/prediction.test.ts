@@ -1,0 +1,123 @@
+import { describe, expect, test } from "bun:test";
+import { DEFAULT_QUORUM, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import type { ClusterState, FailoverRecord } from "../../../../src/cluster/state.ts";
+import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
+import { decideSyncStandbys } from "../../../../src/decision/failover/decide-sync-standbys.ts";
+import { usualFailoverMs } from "../../../../src/decision/failover/explain.ts";
+import {
+  predictLoss,
+  predictStop,
+  reliableStandbyIds,
+} from "../../../../src/decision/failover/prediction.ts";
+import {
+  clusterState,
+  clusterView,
+  cohort,
+  id,
+  member,
+  primary,
+  reign,
+  type Seen,
+  standby,
+} from "../../../support/situation.ts";
+
+const HEALTHY: Readonly<Record<string, Seen>> = {
+  m1: { postgres: primary(1, ["m2", "m3"]) },
+  m2: { postgres: standby() },
+  m3: { postgres: standby() },
+};
+const NOT_STREAMING = {
+  m1: { postgres: primary(1, ["m2"]) },
+  m3: { postgres: standby({ walReceiver: null }) },
+};
+const DEGRADE = { ...DEFAULT_SPEC, durability: { ...DEFAULT_QUORUM, onQuorumLoss: "degrade" as const } };
+
+/** What m2 sees while it leads. */
+function snapshotOf(
+  seen: Readonly<Record<string, Seen>>,
+  state: ClusterState = clusterState(),
+): ClusterSnapshot {
+  const view = clusterView(state, { ...HEALTHY, ...seen });
+  const raft = { voterIds: view.voterIds, leaderId: view.selfId } as ClusterSnapshot["raft"];
+  return { ...view, selfStatus: null, raft, appliedIndex: 0 };
+}
+
+/** Returns the answers for the loss of m1, m2 and m3, and for their planned stop. */
+function answersOf(snapshot: ClusterSnapshot) {
+  const ids = ["m1", "m2", "m3"].map(id);
+  return {
+    lost: ids.map((each) => predictLoss(snapshot, [each]).writes),
+    stopped: ids.map((each) => predictStop(snapshot, each).writes),
+  };
+}
+
+describe("a loss and a planned stop get the same answer", () => {
+  const full = {
+    place: "data",
+    lastSyncMs: 1,
+    pendingMs: null,
+    freeBytes: 0,
+    totalBytes: 1,
+    isFull: true,
+  } as const;
+  test.each<[string, Record<string, Seen>, string]>([
+    ["is sound", {}, "available"],
+    ["runs but does not stream", NOT_STREAMING, "blocked"],
+    ["has a full disk", { m3: { postgres: standby(), more: { disks: [full] } } }, "blocked"],
+    ["has just lost its connection", { m3: { postgres: standby(), isConnected: false } }, "unknown"],
+    ["is overdue", { m3: { postgres: standby(), silentMs: 900 } }, "unknown"],
+    ["is gone", { ...NOT_STREAMING, m3: { postgres: standby(), silentMs: 60_000 } }, "blocked"],
+  ])("while m3 %s", (_, seen, answer) => {
+    const answers = [answer, answer, "available"];
+    expect(answersOf(snapshotOf(seen))).toEqual({ lost: answers, stopped: answers } as ReturnType<
+      typeof answersOf
+    >);
+  });
+});
+
+test("an unknown answer names the silent member, and neither a successor nor a downtime", () => {
+  const snapshot = snapshotOf({ m3: { postgres: standby(), isConnected: false } });
+  expect(predictLoss(snapshot, [id("m1")])).toMatchObject({
+    outcome: "unknown",
+    detail: expect.stringMatching(/^m3 /),
+    successorId: null,
+    writableAfterMs: null,
+  });
+  expect(reliableStandbyIds(snapshot, id("m2"))).toEqual([id("m2")]);
+});
+
+test("a silent member on which nothing depends leaves the answer known", () => {
+  const standbys = ["m2", "m3", "m4", "m5"];
+  const members = ["m1", ...standbys].map((name) => member(name));
+  const state = clusterState({ members, reign: reign({ cohort: cohort(1, "m2", "m3", "m4") }) });
+  const seen = {
+    m1: { postgres: primary(1, standbys) },
+    m4: { postgres: standby() },
+    m5: { postgres: standby(), isConnected: false },
+  };
+  expect(predictLoss(snapshotOf(seen, state), [id("m1")]).writes).toBe("available");
+});
+
+test("degrade promises nothing while a standby runs but does not stream, because a first rule waits for it", () => {
+  expect(predictLoss(snapshotOf(NOT_STREAMING, clusterState({ spec: DEGRADE })), [id("m1")]).writes).toBe(
+    "blocked",
+  );
+  const first = reign({
+    primaryId: id("m2"),
+    cohort: cohort(1, "m3"),
+    inheritedRules: [cohort(1, "m2", "m3")],
+  });
+  const successor = primary(1, [], { commitWaitMs: 60_000 });
+  const view = clusterView(clusterState({ spec: DEGRADE, reign: first }), {
+    m2: { postgres: successor },
+    m3: NOT_STREAMING.m3,
+  });
+  expect(decideSyncStandbys(view, first, successor)?.kind).toBe("hold");
+});
+
+test("a failover that has waited does not become the next estimate", () => {
+  const lasting = (afterMs: number) =>
+    ({ kind: "automatic", phases: [{ phase: "writable", afterMs }] }) as unknown as FailoverRecord;
+  expect(usualFailoverMs([lasting(90_000)])).toBe(usualFailoverMs([]));
+  expect(usualFailoverMs([lasting(450), lasting(90_000)])).toBe(450);
+});
