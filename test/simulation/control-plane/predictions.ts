@@ -129,8 +129,8 @@ function liveUntil(seed: number, moment: Moment): Simulation {
     simulation.heal();
     const isAtRest = () => simulation.isWhole() && world.leader.process?.decision?.reason === "steady";
     if (!runUntil(simulation, isAtRest, HEALING_MS_MAX)) world.broken("F8", "the cluster does not heal");
-    // In a healed world, people resume failovers and start stopped members.
-    world.isHealed = false;
+    // In a healed world somebody ends a pause, and nothing else is left for people to do.
+    world.isHealed = moment.defect !== "pause";
   }
   const standbys = world.hosts.filter(
     (host) => world.isMember(host) && host.id !== world.latest.reign?.primaryId,
