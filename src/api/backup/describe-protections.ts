@@ -40,7 +40,8 @@ export function describeDisabledProtection(
 
 /**
  * Warns if a retention window or a restore test schedule is set without a WAL archive. Both promise a
- * restore, which needs the archive. This warning cannot be dismissed by a confirmation.
+ * restore, which needs the archive. This warning cannot be dismissed by a confirmation. It waits for a
+ * running restart that turns archiving on.
  */
 export function describeMissingArchive(snapshot: ClusterSnapshot): Warning[] {
   const { retention, rehearsal } = snapshot.state.spec.backups ?? {};
@@ -50,14 +51,21 @@ export function describeMissingArchive(snapshot: ClusterSnapshot): Warning[] {
   ].flat();
   const why = dependentSettings.length === 0 ? null : whyNoArchive(snapshot);
   if (why === null) return [];
+  const { restart } = snapshot.state;
+  if (why === RESTART_PENDING && restart != null && restart.isPaused !== true) return [];
   return [
     {
       code: "archive-missing",
       text: `The ${dependentSettings.join(" and the ")} cannot work without a WAL archive: ${why}.`,
-      hint: "Set up archiving with 'guacamole backup set --archive-dir DIRECTORY --restart'. Or turn these settings off with 'guacamole backup set --keep off --rehearse off'.",
+      hint:
+        why === RESTART_PENDING
+          ? "'guacamole restart --pending-only' starts archiving."
+          : "Set up archiving with 'guacamole backup set --restart', and --archive-stanza NAME for pgBackRest or else --archive-dir DIRECTORY. Or turn these settings off with 'guacamole backup set --keep off --rehearse off'.",
     },
   ];
 }
+
+const RESTART_PENDING = "archive_mode is pending a restart";
 
 /**
  * Returns why the cluster has no usable WAL archive, as a clause. Returns null if there is an archive, or if
@@ -74,7 +82,7 @@ function whyNoArchive(snapshot: ClusterSnapshot): string | null {
     // A missing archive status is not enough, because a server that has just started archives before its
     // member reports that. So the spec is checked too.
     if (!hasProtection(state, "archive")) return "the primary archives no WAL";
-    if (primary.pendingRestart?.includes("archive_mode")) return "archive_mode is pending a restart";
+    if (primary.pendingRestart?.includes("archive_mode")) return RESTART_PENDING;
   }
   return hasProtection(state, "restore-command") ? null : "no restore_command is set";
 }

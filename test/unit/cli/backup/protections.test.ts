@@ -145,6 +145,29 @@ test.each<[Parameters, BackupsSpec, string | null]>([
   expect(await warned("archive-missing")).toEqual(why === null ? [] : [expect.stringContaining(why)]);
 });
 
+test("an archive that waits for a restart is a warning only while no restart runs", async () => {
+  const backups = { retention: { windowMs: 60_000 } };
+  const restart = {
+    operationId: "op",
+    strategy: "switchover",
+    isPendingOnly: true,
+    mayStall: false,
+    timeoutMs: 60_000,
+    targets: [],
+    step: null,
+  } as const;
+  const { local } = fake;
+  fake.local = statusOf(M1, PRIMARY, { pendingRestart: ["archive_mode"] });
+  const found = [];
+  for (const each of [null, restart, { ...restart, isPaused: true }]) {
+    begin(ON, backups, { restart: each });
+    found.push(await warned("archive-missing"));
+  }
+  fake.local = local;
+  const warning = [expect.stringContaining("'guacamole restart --pending-only'")];
+  expect(found).toEqual([warning, [], warning]);
+});
+
 test("status says that no backup is known, without a warning, until one has succeeded", async () => {
   begin({}, {});
   expect((await status()).warnings.filter(({ code }) => code !== "not-writable")).toEqual([]);
