@@ -7,7 +7,7 @@ import { Page, succeed } from "./runner/page.ts";
 const page = new Page("docs/guide/monitoring.md", "docs/reference/alerts-and-metrics.md");
 
 describeManual(import.meta.path, {}, (part) => {
-  part("a killed primary is one alert, whose link leads to its remedy", async (story) => {
+  part("a killed primary is one alert, which describes its remedy", async (story) => {
     const m1 = story.host("m1");
     await story.startCluster();
     await page.run("files", m1);
@@ -24,9 +24,6 @@ describeManual(import.meta.path, {}, (part) => {
       return fired.includes("Guacamole");
     });
     page.compare("fired", fired);
-    const [link = ""] = /https:\S+/.exec(fired) ?? [];
-    const remedies = await succeed(m1, `curl -sf --cacert /etc/prometheus/guacamole-ca.crt '${link}'`);
-    expect(remedies).toContain('<section id="failover">');
   });
 
   part("the package has the rules and the dashboard that the binary prints", async (story) => {

@@ -20,13 +20,14 @@ import {
   writability,
 } from "../../decision/cluster-snapshot.ts";
 import { predictPrimaryLoss } from "../../decision/failover/prediction.ts";
+import { affectedMembersOf } from "../../decision/monitoring/watched-warnings.ts";
 import { tookMs } from "../backup/describe-jobs.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { stateOf } from "../members/describe-member.ts";
 import { describeMemberPooler, poolerStatusOf } from "../pooler/describe-pooler.ts";
 import { describeSite } from "../site/describe-site.ts";
-import { describeWarnings } from "../status/warnings.ts";
+import { findWarnings } from "../status/warnings.ts";
 import { type MetricFamily, renderFamily, type Sample } from "./prometheus-text.ts";
 
 interface MeasuredSnapshot extends ClusterSnapshot {
@@ -209,15 +210,24 @@ const CLUSTER_METRICS: readonly Metric[] = [
   ),
   labelledMetric(
     "warning",
-    ["code", "severity"],
-    "Number of warnings with this code in 'status'.",
+    ["code", "severity", "member"],
+    "Number of warnings with this code in 'status', for each affected member. The member is empty for a warning about the cluster.",
     (view) => {
-      const codes = describeWarnings(view, toInstant(view.ports.clock.wallMs())).map(({ code }) => code);
-      return WARNING_CODES.map((code) => [
-        code,
-        WARNINGS[code].severity,
-        codes.filter((each) => each === code).length,
-      ]);
+      const warnings = findWarnings(view, toInstant(view.ports.clock.wallMs()));
+      return WARNING_CODES.flatMap((code): SampleRow[] => {
+        const { severity } = WARNINGS[code];
+        const members = warnings
+          .filter((each) => each.code === code)
+          .map(affectedMembersOf)
+          .flatMap((names) => (names.length === 0 ? [""] : names));
+        if (members.length === 0) return [[code, severity, "", 0]];
+        return [...Map.groupBy(members, String)].map(([member, { length }]) => [
+          code,
+          severity,
+          member,
+          length,
+        ]);
+      });
     },
   ),
   labelledMetric(

@@ -4,6 +4,7 @@ import type { ClusterEvent } from "../../cluster/command.ts";
 import type { EventName } from "../../cluster/history/event-fields.ts";
 import type { Notification } from "../../cluster/monitoring/notification.ts";
 import {
+  PROBLEM_DEFINITIONS,
   remedyLink,
   SEVERITIES,
   type Severity,
@@ -29,7 +30,7 @@ export interface NotificationFilter {
  * `info`, with the exceptions in `severityOf`.
  */
 const DEFAULT_EVENT_SEVERITIES: ReadonlyMap<string, Severity> = new Map<EventName, Severity>([
-  ["primary.fenced", "critical"],
+  ["primary.fenced", PROBLEM_DEFINITIONS.failover.severity],
   ["primary.promoted", "info"],
   ["switchover.aborted", "warning"],
   ["switchover.not-done", "warning"],

@@ -3,6 +3,7 @@ import { renderBytes } from "../../base/byte-size.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import {
   type DiskRole,
+  isCriticallyLow,
   isFull,
   type LowDisk,
   type SpaceCategory,
@@ -50,8 +51,20 @@ export function describeDisks(snapshot: ClusterSnapshot): Warning[] {
   return snapshot.state.members.flatMap(({ id, name }) => {
     const status = statusOf(snapshot, id);
     const isOutdated = isUnreachable(snapshot, id);
-    return status?.lowDisks?.map((disk) => describeDisk(name, status, disk, isOutdated)) ?? [];
+    return (
+      status?.lowDisks?.map((disk) => ({
+        code: codeOf(snapshot, name, disk),
+        ...describeDisk(name, status, disk, isOutdated),
+      })) ?? []
+    );
   });
+}
+
+function codeOf({ state }: ClusterSnapshot, name: string, disk: LowDisk): Warning["code"] {
+  const isOpen = (state.openWarnings ?? []).some(
+    ({ code, member, about }) => code === "disk-full" && member === name && about === disk.path,
+  );
+  return isFull(disk) || isCriticallyLow(disk, isOpen) ? "disk-full" : "disk-low";
 }
 
 /**
@@ -79,7 +92,12 @@ function isMemberDiskExhausted(disk: LowDisk): boolean {
   return disk.places.includes("member") && (isFull(disk) || disk.freeBytes < 8 * 2 ** 20);
 }
 
-function describeDisk(name: string, status: MemberStatus, disk: LowDisk, isOutdated: boolean): Warning {
+function describeDisk(
+  name: string,
+  status: MemberStatus,
+  disk: LowDisk,
+  isOutdated: boolean,
+): Omit<Warning, "code"> {
   const { path, places, lacks, freeBytes, usedBytes, freeInodes, totalInodes } = disk;
   const state = `${isOutdated ? "was" : "is"} ${isFull(disk) ? "full" : "nearly full"}${isOutdated ? " at its last report" : ""}`;
   const freeText =
@@ -97,7 +115,6 @@ function describeDisk(name: string, status: MemberStatus, disk: LowDisk, isOutda
   ];
   const remedies = consumers.flatMap((each) => remedyFor(each, disk, status) ?? []);
   return {
-    code: isFull(disk) ? "disk-full" : "disk-low",
     member: name,
     about: path,
     text: sentences.join(" "),

@@ -20,7 +20,7 @@ export const HostSchema = t.Object(
         freeBytes: t.Number(),
         usedBytes: t.Number(),
         room: t.Union([t.Literal("enough"), t.Literal("low"), t.Literal("full")], {
-          description: "The free space and inodes, rated as for the warnings `disk-low` and `disk-full`",
+          description: "The free space and inodes. A disk that is `low` or `full` has a warning",
         }),
       }),
       { description: "One for each file system, as seen some seconds ago" },

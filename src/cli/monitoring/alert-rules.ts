@@ -5,21 +5,28 @@
 import {
   PROBLEM_DEFINITIONS,
   type ProblemDefinition,
-  remedyLink,
   type Severity,
   WARNING_CODES,
   type WarningCode,
   type WarningOrAlertCode,
 } from "../../cluster/monitoring/warning-codes.ts";
-import { CLUSTER_LABELS, SAME_TARGET, trustedTargetsOf } from "./cluster-queries.ts";
+import { SAME_TARGET, withMemberName } from "./cluster-queries.ts";
+import {
+  ALERT_LABELS,
+  CLUSTER_INFO,
+  KNOWN_TARGETS,
+  REPORTED_WARNINGS,
+  REPORTER_LABELS,
+  recordingRules,
+  reportedBy,
+  SAME_MEMBER,
+  TRUSTED_TARGETS,
+} from "./recording-rules.ts";
 
 export interface RuleOptions {
   readonly lagSeconds: number;
   readonly backupAgeSeconds: number;
-  /**
-   * The URL of the user's copy of docs/reference/warnings.md. If null, alerts link to the remedies page of a
-   * member that answers.
-   */
+  /** The URL of the user's copy of docs/reference/warnings.md. If null, alerts have no link. */
   readonly runbook: string | null;
 }
 
@@ -40,30 +47,30 @@ export interface AlertRule extends Condition {
   readonly annotations: Readonly<Record<string, string>>;
 }
 
-const CLUSTER_INFO = "guacamole_cluster_info";
-/**
- * The name of the recording rule that lists the scrape targets whose metrics about the cluster are trusted:
- * the members with a Raft leader, or all members if none has one. See `trustedTargetsOf`.
- */
-const TRUSTED_TARGETS = "guacamole:believed";
-/**
- * A recorded series with the time at which each target last reported its cluster. The rule feeds on its own
- * earlier value, so a dead host stays known for as long as it is a scrape target.
- */
-const KNOWN_TARGETS = "guacamole:known";
-const SAME_MEMBER = "on (cluster_id, member)";
 /** How long a warning of each severity must last before its alert fires. */
 const PENDING_DURATIONS: Readonly<Record<Severity, string>> = { critical: "30s", warning: "1m", info: "15m" };
 
+/** Returns the PromQL for the highest value that the members in `from` report for each cluster. */
+const maxPerClusterQuery = (series: string, from = TRUSTED_TARGETS): string =>
+  `max by (cluster_id) (${reportedBy(from, series)})`;
+const maxPerMemberQuery = (series: string): string =>
+  `max by (cluster_id, member) (${reportedBy(TRUSTED_TARGETS, withMemberName(series))})`;
+
 /**
- * Returns the PromQL for the highest value that the members in `from` report for each cluster. The result
- * keeps `labels` besides the cluster's labels.
+ * Returns the PromQL for the reports of the warnings whose code matches. A member of 0.8.0 names no member, so
+ * its report is left out once another target has the warning only with names. Otherwise a rolling upgrade
+ * would double the alert.
  */
-function maxPerClusterQuery(series: string, labels: readonly string[] = [], from = TRUSTED_TARGETS): string {
-  return `max by (${[CLUSTER_LABELS, ...labels].join(", ")}) (${series} * ${SAME_TARGET} group_left (${CLUSTER_LABELS}) ${from})`;
+function warningReportsQuery(matcher: string): string {
+  const named = `${REPORTED_WARNINGS}{${matcher},member!=""}`;
+  const unnamed = `${REPORTED_WARNINGS}{${matcher},member=""}`;
+  return `${named} or ${unnamed} unless on (cluster_id, code) (${named} unless on (job, instance, code) ${unnamed})`;
 }
 
-const maxPerMemberQuery = (series: string): string => maxPerClusterQuery(series, ["member"]);
+/** Adds the user's labels to a condition that has one series for each cluster or member. */
+const withLabels = (condition: string, keptLabel = ""): string =>
+  `(${condition}) * ${SAME_MEMBER} group_right (${keptLabel}) ${ALERT_LABELS}`;
+
 const STOPPED_MEMBERS = `${maxPerMemberQuery("guacamole_member_stopped")} == 1`;
 const UNREACHABLE_MEMBERS = `${maxPerMemberQuery("guacamole_member_primary")} unless ${SAME_MEMBER} ${maxPerMemberQuery("guacamole_member_connected")} == 1`;
 const HAS_PRIMARY = `on (cluster_id) ${maxPerClusterQuery("guacamole_epoch")}`;
@@ -80,43 +87,64 @@ function conditionsOf({
   const lag = maxPerMemberQuery("guacamole_standby_replay_lag_seconds");
   const abnormalStates =
     'guacamole_member_state{state!~"running|streaming|delayed|voting|unreachable|cloning"}';
+  const connected = `${maxPerMemberQuery("guacamole_member_connected")} == 1`;
+  const lastFailover = maxPerClusterQuery("guacamole_failover_last_seconds");
+  const unscrapedMembers = `group without (exported_member, api) (${withMemberName(DOWN_TARGETS)}) and ${SAME_MEMBER} ${connected}`;
   return {
     "not-writable": {
-      expr: `${maxPerClusterQuery("guacamole_cluster_writable")} == 0 and ${HAS_PRIMARY}`,
+      expr: withLabels(`${maxPerClusterQuery("guacamole_cluster_writable")} == 0 and ${HAS_PRIMARY}`),
       for: "30s",
     },
-    "majority-lost": { expr: `${maxPerClusterQuery("guacamole_raft_has_leader")} == 0`, for: "30s" },
+    "majority-lost": {
+      expr: withLabels(`${maxPerClusterQuery("guacamole_raft_has_leader")} == 0`),
+      for: "30s",
+    },
     // This alert does not fire while the scrape job gets an answer from a cluster of the same name with a new
     // id (after a recovery).
     "no-member-answers": {
-      expr: `count by (${CLUSTER_LABELS}) (${DOWN_TARGETS} unless on (job, cluster_name) ${CLUSTER_INFO}) unless on (cluster_id) ${CLUSTER_INFO}`,
+      expr: withLabels(
+        `count by (cluster_id) (${DOWN_TARGETS} unless on (job, cluster_name) ${CLUSTER_INFO}) unless on (cluster_id) ${CLUSTER_INFO}`,
+      ),
       for: "1m",
     },
     // A member of a known cluster is left to the other alerts, unless the cluster reports it as connected, in
     // which case only the scrape fails.
     "not-scraped": {
-      expr: `count by (job) (up{job=~".*guacamole.*"} == 0 unless ${SAME_TARGET} (${KNOWN_TARGETS} unless ${SAME_MEMBER} ${maxPerMemberQuery("guacamole_member_connected")} == 1))`,
+      expr: `(${unscrapedMembers}) or (up{job=~".*guacamole.*"} == 0 unless ${SAME_TARGET} ${KNOWN_TARGETS})`,
       for: "5m",
     },
-    failover: { expr: `time() - ${maxPerClusterQuery("guacamole_failover_last_seconds")} < 900`, for: "0s" },
+    // The failover's time becomes a label, so that a second failover is a new alert.
+    failover: {
+      expr: withLabels(
+        `count_values by (cluster_id) ("began_at", ${lastFailover} > time() - 900)`,
+        "began_at",
+      ),
+      for: "0s",
+    },
     // A pair whose standby votes can fail over, so only the warning shows that writes depend on one host.
     "no-failover": {
-      expr: `${maxPerClusterQuery("guacamole_failover_possible")} == 0 or ${maxPerClusterQuery('guacamole_warning{code="no-failover"}')} > 0`,
+      expr: withLabels(
+        `${maxPerClusterQuery("guacamole_failover_possible")} == 0 or max by (cluster_id) (${REPORTED_WARNINGS}{code="no-failover"})`,
+      ),
       for: "2m",
     },
     "member-unreachable": {
-      expr: `(${UNREACHABLE_MEMBERS}) unless ${SAME_MEMBER} ${STOPPED_MEMBERS}`,
+      expr: withLabels(`(${UNREACHABLE_MEMBERS}) unless ${SAME_MEMBER} ${STOPPED_MEMBERS}`),
       for: "1m",
     },
     "standby-down": {
-      expr: `(${maxPerMemberQuery(abnormalStates)} and ${SAME_MEMBER} ${maxPerMemberQuery("guacamole_member_connected")} == 1 and ${HAS_PRIMARY}) unless ${SAME_MEMBER} ${STOPPED_MEMBERS}`,
+      expr: withLabels(
+        `(${maxPerMemberQuery(abnormalStates)} and ${SAME_MEMBER} ${connected} and ${HAS_PRIMARY}) unless ${SAME_MEMBER} ${STOPPED_MEMBERS}`,
+      ),
       for: "10m",
     },
-    "standby-behind": { expr: `(${lag} - ${delay} or ${lag}) > ${lagSeconds}`, for: "5m" },
+    "standby-behind": { expr: withLabels(`(${lag} - ${delay} or ${lag}) > ${lagSeconds}`), for: "5m" },
     // This alert uses the values of all members, because each host sees its own backup directory, with or
     // without a Raft leader.
     "backup-old": {
-      expr: `time() - ${maxPerClusterQuery("guacamole_backup_last_success_seconds", [], CLUSTER_INFO)} > ${backupAgeSeconds} and ${HAS_PRIMARY}`,
+      expr: withLabels(
+        `time() - ${maxPerClusterQuery("guacamole_backup_last_success_seconds", CLUSTER_INFO)} > ${backupAgeSeconds} and ${HAS_PRIMARY}`,
+      ),
       for: "1h",
     },
   };
@@ -125,8 +153,10 @@ function conditionsOf({
 export function alertRules(ruleOptions: RuleOptions): readonly AlertRule[] {
   const conditions: Partial<Record<string, Condition>> = conditionsOf(ruleOptions);
   const codeRules = Object.entries(PROBLEM_DEFINITIONS).map(([code, description]): AlertRule => {
+    // A full disk counts as low too, so that the alert does not resolve when the disk gets fuller.
+    const matcher = code === "disk-low" ? 'code=~"disk-low|disk-full"' : `code="${code}"`;
     const condition = conditions[code] ?? {
-      expr: `${maxPerClusterQuery(`guacamole_warning{code="${code}"}`)} > 0`,
+      expr: withLabels(`max by (cluster_id, member) (${warningReportsQuery(matcher)})`),
       for: PENDING_DURATIONS[description.severity],
     };
     return {
@@ -141,9 +171,11 @@ export function alertRules(ruleOptions: RuleOptions): readonly AlertRule[] {
     remedy:
       "`guacamole status` has the details. `guacamole monitoring rules` prints the rules of this release.",
   };
+  // `withLabels` cannot serve several codes at once, so this alert takes its labels from one of the reports.
+  const newerReports = `${REPORTED_WARNINGS}{code!~"${WARNING_CODES.join("|")}"}`;
   const newerWarningRule: AlertRule = {
     alert: "GuacamoleWarning",
-    expr: `${maxPerClusterQuery(`guacamole_warning{code!~"${WARNING_CODES.join("|")}"}`, ["code", "severity"])} > 0`,
+    expr: `topk by (cluster_id, code, member) (1, group without (${REPORTER_LABELS}) (${newerReports}))`,
     for: PENDING_DURATIONS.warning,
     labels: {},
     annotations: annotationsOf("{{ $labels.code }}", newerWarning, ruleOptions),
@@ -156,31 +188,16 @@ function annotationsOf(
   { meaning, remedy }: Omit<ProblemDefinition, "severity">,
   { runbook }: RuleOptions,
 ): AlertRule["annotations"] {
-  const subject = "{{ or $labels.cluster_name $labels.job }}{{ with $labels.member }}, {{ . }}{{ end }}";
-  const clusterSelector = "{cluster_id='%[1]s'}";
-  const memberQuery = `printf "${CLUSTER_INFO}${clusterSelector} or on () ${KNOWN_TARGETS}${clusterSelector}" $labels.cluster_id | query`;
-  const link = remedyLink('{{ . | sortByLabel "member" | first | label "api" }}', code);
+  const subject =
+    "{{ or $labels.cluster_name $labels.job }}{{ with or $labels.member $labels.instance }}, {{ . }}{{ end }}";
   return {
     summary: `${subject}: ${meaning}`,
     description: remedy,
-    runbook_url: runbook === null ? `{{ with ${memberQuery} }}${link}{{ end }}` : `${runbook}#${code}`,
+    ...(runbook === null ? {} : { runbook_url: `${runbook}#${code}` }),
   };
 }
 
 /** Returns the content of a file for Prometheus' `rule_files`. */
 export function ruleFile(ruleOptions: RuleOptions): unknown {
-  const trustedTargetsRule = {
-    record: TRUSTED_TARGETS,
-    expr: `max by (job, instance, ${CLUSTER_LABELS}) (${trustedTargetsOf(CLUSTER_INFO)})`,
-  };
-  const previousValue = `topk by (job, instance) (1, last_over_time(${KNOWN_TARGETS}[1d])) and ${SAME_TARGET} up`;
-  const knownTargetsRule = {
-    record: KNOWN_TARGETS,
-    expr: `timestamp(${CLUSTER_INFO}) or ${SAME_TARGET} (${previousValue})`,
-  };
-  return {
-    groups: [
-      { name: "guacamole", rules: [trustedTargetsRule, knownTargetsRule, ...alertRules(ruleOptions)] },
-    ],
-  };
+  return { groups: [{ name: "guacamole", rules: [...recordingRules(), ...alertRules(ruleOptions)] }] };
 }

@@ -6,7 +6,6 @@
  * and of its labels.
  */
 
-export const CLUSTER_LABELS = "cluster_name, cluster_id";
 export const SAME_TARGET = "on (job, instance)";
 
 /**
@@ -16,3 +15,16 @@ export const SAME_TARGET = "on (job, instance)";
 export function trustedTargetsOf(info: string): string {
   return `(${info} and ${SAME_TARGET} guacamole_raft_has_leader == 1) or on (cluster_id) ${info}`;
 }
+
+/**
+ * Returns the PromQL for a series about a member, with that member's name in `member`. Prometheus renames the
+ * label to `exported_member` if the user's targets have a label `member` of their own.
+ */
+export function withMemberName(series: string): string {
+  return `label_replace(${series}, "member", "$1", "exported_member", "(.+)")`;
+}
+
+const OWN_MEMBER_LABEL = `${SAME_TARGET} guacamole_cluster_info{exported_member!=""}`;
+
+/** The PromQL for the open warnings. Only those about a member have `member`, whatever the targets' labels. */
+export const OPEN_WARNINGS = `(label_replace(guacamole_warning > 0 and ${OWN_MEMBER_LABEL}, "member", "$1", "exported_member", "(.*)") or (guacamole_warning > 0 unless ${OWN_MEMBER_LABEL}))`;

@@ -2,7 +2,7 @@
  * Generates the Grafana dashboard, which covers availability. Statistics of statements and tables are left to
  * postgres_exporter.
  */
-import { SAME_TARGET, trustedTargetsOf } from "./cluster-queries.ts";
+import { OPEN_WARNINGS, SAME_TARGET, trustedTargetsOf, withMemberName } from "./cluster-queries.ts";
 
 const CLUSTER_INFO = 'guacamole_cluster_info{cluster_id="$cluster_id"}';
 const DATA_SOURCE = { type: "prometheus", uid: "$datasource" };
@@ -12,10 +12,10 @@ const GRID_COLUMNS = 24;
  * Returns the PromQL for a cluster-wide metric, using only the members whose view of the cluster is trusted.
  */
 const clusterQuery = (series: string, by = "") =>
-  `max by (${by}) (${series} and ${SAME_TARGET} (${trustedTargetsOf(CLUSTER_INFO)}))`;
+  `max by (${by}) (${withMemberName(series)} and ${SAME_TARGET} (${trustedTargetsOf(CLUSTER_INFO)}))`;
 /** Returns the PromQL for a metric that each host measures locally, using all members. */
 const hostQuery = (series: string, by = "") =>
-  `max by (${by}) (${series} and ${SAME_TARGET} ${CLUSTER_INFO})`;
+  `max by (${by}) (${withMemberName(series)} and ${SAME_TARGET} ${CLUSTER_INFO})`;
 
 interface Panel {
   readonly title: string;
@@ -81,12 +81,12 @@ const PANELS: readonly Panel[] = [
     { defaults: booleanMappings("not possible", "possible", "orange") },
   ),
   statPanel("Majority", "A member knows a Raft leader.", clusterQuery("guacamole_raft_has_leader"), {
-    defaults: booleanMappings("lost", "there", "red"),
+    defaults: booleanMappings("lost", "present", "red"),
   }),
   statPanel(
     "Warnings",
     "'guacamole status' has the details.",
-    `sum(${clusterQuery("guacamole_warning", "code")})`,
+    clusterQuery("sum by (job, instance) (guacamole_warning)"),
     {
       defaults: thresholdSteps([null, "green"], [1, "orange"]),
     },
@@ -104,8 +104,13 @@ const PANELS: readonly Panel[] = [
     "{{member}} {{state}}",
   ),
   {
-    ...timelinePanel("Warnings by code", "Each member explains them at /remedies.", "", "{{code}}"),
-    expr: `${clusterQuery("guacamole_warning", "code")} > 0`,
+    ...timelinePanel(
+      "Warnings by code",
+      "Each member explains them at /remedies.",
+      "",
+      "{{code}} {{member}}",
+    ),
+    expr: clusterQuery(OPEN_WARNINGS, "code, member"),
   },
   graphPanel(
     "Replay lag",

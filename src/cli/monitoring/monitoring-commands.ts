@@ -20,7 +20,7 @@ function rulesCommand(ports: CliPorts) {
   return new Command("rules")
     .summary("print alert rules for Prometheus (YAML)")
     .description(
-      "Prints a file for Prometheus' rule_files. Each alert fires once for a cluster, and links to its remedy.",
+      "Prints a file for Prometheus' rule_files. Each alert fires once for a cluster or member, keeps the labels of your targets, and describes its remedy.",
     )
     .option(
       "--lag <duration>",
@@ -28,11 +28,7 @@ function rulesCommand(ports: CliPorts) {
       parseSeconds,
     )
     .option("--backup-age <duration>", "the maximum age of the newest backup (default: 26h)", parseSeconds)
-    .option(
-      "--runbook <url>",
-      "link to your copy of docs/reference/warnings.md (default: to /remedies of a member that answers)",
-      parseRunbookUrl,
-    )
+    .option("--runbook <url>", "link each alert to your copy of docs/reference/warnings.md", parseRunbookUrl)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole monitoring rules > /etc/prometheus/guacamole-rules.yml\n  guacamole monitoring rules --backup-age 8d --runbook https://wiki.example/guacamole",

@@ -52,8 +52,8 @@ export const WARNINGS = {
     "`guacamole status` says why it has not stopped. If this is the cluster to keep, run `guacamole recover confirm CLUSTER`. Members that keep running, such as those of another recovery, must be stopped on their hosts.",
   ),
   "disk-full": critical(
-    "A disk is full.",
-    "Enlarge it or free up space; `guacamole status` names the disk and its largest contents. Never delete files in `pg_wal`. PostgreSQL restarts automatically.",
+    "A disk is full, or about to be.",
+    "Enlarge it or free up space; `guacamole status` names the disk and its largest contents. Never delete files in `pg_wal`. If PostgreSQL has stopped, it restarts automatically.",
   ),
   "wal-vanished": critical(
     "Files were deleted from the running primary's `pg_wal`, and its repair has not finished. It may not start again until then.",
@@ -84,7 +84,7 @@ export const WARNINGS = {
     "`guacamole status` gives the cause: the Kubernetes API is unavailable, a permission is missing, the chart's spec is refused, or a pod has the volume of a removed member.",
   ),
   "disk-low": warning(
-    "A disk is nearly full.",
+    "A disk is low on space.",
     "Enlarge it or free up space; `guacamole status` names the disk and its largest contents. If WAL takes the space, check `guacamole slot list` and the archive.",
   ),
   "backup-key-missing": warning(
@@ -462,7 +462,7 @@ const ALERTS = {
     "Prometheus cannot scrape a target, and no member reports it as down.",
     "Prometheus' targets page shows the error. Scraping needs a token (`guacamole token create prometheus --scope health`) and the cluster's CA (`guacamole certificates ca`). Delete removed members from the targets.",
   ),
-  failover: warning(
+  failover: critical(
     "The primary failed within the last 15 minutes, and a failover started.",
     "`guacamole history list` shows the cause, the downtime and any data loss. `guacamole status` shows whether the former primary is back.",
   ),

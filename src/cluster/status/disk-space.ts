@@ -57,7 +57,18 @@ const HYSTERESIS_FACTOR = 1.25;
 
 /** Returns what a disk is about to run out of, or null if it has enough of both bytes and inodes. */
 export function diskShortageOf(space: DiskSpace, wasLow: boolean): LowDisk["lacks"] | null {
-  const factor = wasLow ? HYSTERESIS_FACTOR : 1;
+  return shortageOf(space, wasLow ? HYSTERESIS_FACTOR : 1);
+}
+
+/**
+ * Checks whether a disk has less than half of the room at which it became low. Somebody is woken then, while
+ * there is still time to act.
+ */
+export function isCriticallyLow(space: DiskSpace, wasCriticallyLow: boolean): boolean {
+  return shortageOf(space, (wasCriticallyLow ? HYSTERESIS_FACTOR : 1) / 2) !== null;
+}
+
+function shortageOf(space: DiskSpace, factor: number): LowDisk["lacks"] | null {
   const lacksBytes = space.freeBytes < factor * lowThresholdBytes(space.freeBytes + space.usedBytes);
   const lacksInodes = space.freeInodes < factor * Math.min(space.totalInodes / 20, 100_000);
   if (lacksInodes && (!lacksBytes || space.freeInodes === 0)) return "inodes";

@@ -31,6 +31,18 @@ export interface FoundWarning {
   readonly reporters?: readonly string[];
 }
 
+/** The warnings that `guacamole status` shows once for all affected members, which are their `reporters`. */
+const GROUPED_WARNING_CODES: ReadonlySet<WarningCode> = new Set([
+  ...(["cancels-unheld", "collation-differs", "database-unusable", "name-unresolved"] as const),
+  ...(["postgres-untested", "postgres-updated", "superuser-locked-out"] as const),
+]);
+
+/** Returns the names of the members that a warning is about. It has none if it is about the cluster. */
+export function affectedMembersOf({ code, member, reporters = [] }: FoundWarning): readonly string[] {
+  if (member !== undefined) return [member];
+  return GROUPED_WARNING_CODES.has(code) ? reporters : [];
+}
+
 /** The warnings that a member can detect while its PostgreSQL is down. */
 const HOST_WARNING_CODES: ReadonlySet<string> = new Set<WarningCode>([
   ...(["disk-full", "disk-low", "name-unresolved", "certificate", "audit-syslog", "loop-failing"] as const),

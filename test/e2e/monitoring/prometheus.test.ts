@@ -129,15 +129,18 @@ describeLife(
       await life.untilWhole();
     });
 
-    part("fires one alert for a full disk, which ends when there is room", async (life) => {
+    part("names the member of a full disk, until there is room", async (life) => {
       const disk = TinyDisk.mount(backupsOf(life, "m3"), 16);
       try {
         disk.fill();
-        const firing = await untilFiring(life, "GuacamoleDiskFull");
-        expect(firing.filter((alert) => alert.includes("Disk"))).toEqual(["GuacamoleDiskFull"]);
+        const firing = await untilFiring(life, "GuacamoleDiskFull m3");
+        expect(firing.filter((alert) => alert.includes("DiskFull"))).toEqual(["GuacamoleDiskFull m3"]);
         expect(await highest('guacamole_disk_free_bytes{member="m3",holds="backups"}')).toBe(0);
         disk.free();
-        await life.until("it ends", async () => !(await prometheus.firing()).includes("GuacamoleDiskFull"));
+        await life.until(
+          "it ends",
+          async () => !(await prometheus.firing()).includes("GuacamoleDiskFull m3"),
+        );
       } finally {
         disk.unmount();
       }

@@ -33,7 +33,7 @@ const told = () =>
   );
 
 function lowDisks(freeMb: number, ...paths: readonly string[]): Partial<MemberStatus> {
-  const room = { freeBytes: freeMb * 2 ** 20, usedBytes: 2 ** 34, freeInodes: 1e6, totalInodes: 2e6 };
+  const room = { freeBytes: freeMb * 2 ** 20, usedBytes: 2 ** 32, freeInodes: 1e6, totalInodes: 2e6 };
   return { lowDisks: paths.map((path) => ({ path, places: ["backups"], lacks: "bytes", ...room })) };
 }
 

@@ -21,16 +21,31 @@ async function linesOf(fake: Fake, metric: string): Promise<readonly string[]> {
   return text.split("\n").filter((line) => line.startsWith(`guacamole_${metric}`));
 }
 
-test("each code has a series, which counts its warnings", async () => {
+test("each code has a series, which counts its warnings for each member", async () => {
   const fake = createFake();
   const problem = { startProblem: "it has no huge pages" };
   fake.local = statusOf(M1, PRIMARY, problem);
   fake.observations.set(M2, observed(statusOf(M2, STANDBY, problem)));
   const lines = await linesOf(fake, "warning");
-  expect(lines).toHaveLength(WARNING_CODES.length);
+  expect(lines).toHaveLength(WARNING_CODES.length + 1);
   expect(lines.filter((line) => !line.endsWith(" 0"))).toEqual([
-    'guacamole_warning{code="start-refused",severity="critical"} 2',
+    'guacamole_warning{code="start-refused",severity="critical",member="m1"} 1',
+    'guacamole_warning{code="start-refused",severity="critical",member="m2"} 1',
   ]);
+});
+
+test("a warning that lists several members has a series for each", async () => {
+  const fake = createFake();
+  for (const id of [M2, M3])
+    fake.observations.set(
+      id,
+      observed(statusOf(id, { ...STANDBY, version: "18.1" }, { installedVersion: "18.2" })),
+    );
+  expect(await linesOf(fake, 'warning{code="postgres-updated"')).toEqual(
+    ["m2", "m3"].map(
+      (name) => `guacamole_warning{code="postgres-updated",severity="info",member="${name}"} 1`,
+    ),
+  );
 });
 
 test.each<[string, (fake: Fake) => void, readonly string[]]>([

@@ -12,18 +12,18 @@ const LOW: LowDisk = {
   path: "/srv/pg",
   places: ["data", "wal"],
   lacks: "bytes",
-  freeBytes: 2 * GB,
-  usedBytes: 98 * GB,
+  freeBytes: 8 * GB,
+  usedBytes: 92 * GB,
   freeInodes: 0,
   totalInodes: 0,
 };
 
 /** As m1 sees it, where both others report this. */
-function warningsOf(over: Partial<MemberStatus>, isConnected = true) {
+function warningsOf(over: Partial<MemberStatus>, isConnected = true, state = stateOf()) {
   const snapshot = {
     selfId: M1,
     selfStatus: null,
-    state: stateOf(),
+    state,
     raft: { leaderId: isConnected ? M1 : null, voterIds: [M1, M2, M3] },
     observations: new Map(
       [M2, M3].map((id) => [id, { ...observed(statusOf(id, STANDBY, over)), isConnected }]),
@@ -37,7 +37,7 @@ function warningsOf(over: Partial<MemberStatus>, isConnected = true) {
 test("a disk that is nearly full is a warning, with what takes the room and why WAL is kept", () => {
   const takers = [
     { by: "wal", path: "/srv/pg/pg_wal", amount: 60 * GB },
-    { by: "tables", path: "/srv/pg", amount: 38 * GB },
+    { by: "tables", path: "/srv/pg", amount: 32 * GB },
     { by: "logs", path: "/srv/pg/log", amount: 1_000 },
   ] as const;
   const [warning] = warningsOf({
@@ -52,6 +52,21 @@ test("a disk that is nearly full is a warning, with what takes the room and why 
     hint: recorded("enlarge-disk-or-free-space"),
   });
   expect(warningsOf({})).toEqual([]);
+});
+
+test("a filling disk is critical before it is full, and stays so until it has clearly more room", () => {
+  const open = { code: "disk-full", member: "m2", about: LOW.path, text: "", reporters: [], begunAtMs: 0 };
+  const codeOf = (freeGb: number, state = stateOf()) => {
+    const lowDisks = [{ ...LOW, freeBytes: freeGb * GB, usedBytes: (100 - freeGb) * GB }];
+    return warningsOf({ lowDisks }, true, state).find(({ text }) => text.includes("m2"))?.code;
+  };
+  expect([5.1, 4.9, 0].map((free) => codeOf(free))).toEqual(["disk-low", "disk-full", "disk-full"]);
+  expect([6, 7].map((free) => codeOf(free, stateOf({ openWarnings: [open] })))).toEqual([
+    "disk-full",
+    "disk-low",
+  ]);
+  const inodes = { ...LOW, lacks: "inodes", totalInodes: 1_000, freeInodes: 20 } as const;
+  expect(warningsOf({ lowDisks: [inodes] })[0]?.code).toBe("disk-full");
 });
 
 test("a low WAL disk says that guacamole has raised wal_keep_size", () => {

@@ -3,7 +3,9 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { isChosen } from "../../../../src/api/monitoring/notification.ts";
 import { alertRules, DEFAULT_RULE_OPTIONS, ruleFile } from "../../../../src/cli/monitoring/alert-rules.ts";
+import { dashboard } from "../../../../src/cli/monitoring/dashboard.ts";
 import { PROBLEM_DEFINITIONS, WARNING_CODES } from "../../../../src/cluster/monitoring/warning-codes.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "guacamole-rules-"));
@@ -37,18 +39,24 @@ interface Story {
   readonly by?: Readonly<Record<string, Series | "dies">>;
   readonly id?: string;
   readonly job?: string;
+  /** The user's labels of each member's target. */
+  readonly labels?: (member: string) => string;
 }
 
 const STEPS = 200;
 
-function seriesOf({ all = {}, by = {}, id = "a", job = id }: Story) {
+function seriesOf({ all = {}, by = {}, id = "a", job = id, labels }: Story) {
   return MEMBERS.flatMap((member) => {
     const own = by[member] ?? {};
     const info = `guacamole_cluster_info{cluster_name="orders",cluster_id="${id}",member="${member}",api="${member}:8008"}`;
     const reported = { [info]: 1, ...HEALTHY, ...all, ...(own === "dies" ? {} : own) };
-    return Object.entries(reported).flatMap(([name, value]) => {
+    const target = [`job="guacamole-${job}",instance="${id}-${member}"`, labels?.(member) ?? []]
+      .flat()
+      .join();
+    return Object.entries(reported).flatMap(([exposed, value]) => {
       if (value === null) return [];
-      const target = `job="guacamole-${job}",instance="${id}-${member}"`;
+      // Prometheus renames a metric's label that the target has too.
+      const name = target.includes("member=") ? exposed.replace("member=", "exported_member=") : exposed;
       const series = name.includes("{") ? name.replace("{", `{${target},`) : `${name}{${target}}`;
       const lasting = typeof value === "string" ? value : `${value}x${STEPS}`;
       return [
@@ -97,6 +105,30 @@ function expectFiring(stories: readonly Story[], alerts: readonly string[], at =
   );
 }
 
+/** Compares all labels of the firing alerts, apart from those that each rule sets. */
+function expectLabels(
+  stories: readonly Story[],
+  alertsAt: Readonly<Record<string, readonly string[]>>,
+): void {
+  const expr = 'count without (alertstate, code, severity) (ALERTS{alertstate="firing"})';
+  promtool({
+    input_series: stories.flatMap(seriesOf),
+    promql_expr_test: Object.entries(alertsAt).map(([at, alerts]) => ({
+      expr,
+      eval_time: at,
+      exp_samples: alerts.map((labels) => ({ labels: `{${labels}}`, value: 1 })),
+    })),
+  });
+}
+
+const alertOf = (name: string, labels: string, id = "a") =>
+  `alertname="Guacamole${name}",cluster_name="orders",cluster_id="${id}",job="guacamole-${id}",${labels}`;
+const warningOf = (code: string, member: string) =>
+  `guacamole_warning{code="${code}",severity="warning",member="${member}"}`;
+const SHOP = 'env="staging",team="shop"';
+const spread = (member: string) => `${SHOP},zone="z-${member}",pod="p-${member}"`;
+const ownLabelsOf = (member: string) => `${spread(member)},member="${member}",instance="a-${member}"`;
+
 const M3_AWAY = {
   'guacamole_member_connected{member="m3"}': 0,
   'guacamole_member_state{member="m3",state="streaming"}': null,
@@ -140,7 +172,7 @@ describe.skipIf(Bun.which("promtool") === null)(
       ["a host that is out of service", { all: { ...M3_AWAY, [STOPPED]: 1 }, by: { m3: "dies" } }, []],
       ["no majority", { all: CUT_OFF }, ["MajorityLost", "NotWritable", "NoFailover"]],
       ["all hosts dead", DEAD, ["NoMemberAnswers"]],
-      ["a member that only Prometheus misses", { by: { m3: "dies" } }, ["NotScraped"]],
+      ["a member that only Prometheus misses", { by: { m3: "dies" } }, ["NotScraped m3"]],
       ["a standby that is down", { all: M3_DOWN }, ["StandbyDown m3"]],
       ["one that was stopped", { all: { ...M3_DOWN, [STOPPED]: 1 } }, []],
       ["a late standby", { all: { [LAG]: 61 } }, ["StandbyBehind m3"]],
@@ -204,34 +236,163 @@ describe.skipIf(Bun.which("promtool") === null)(
       expectFiring([{ all }], names, "16m");
     });
 
-    test.each<[string, Story, string | null, string]>([
-      [
-        "no-failover",
-        { all: { guacamole_failover_possible: 0 }, by: { m1: "dies" } },
-        null,
-        "https://m2:8008/remedies",
-      ],
-      ["no-member-answers", DEAD, null, "https://m1:8008/remedies"],
-      ["no-member-answers", DEAD, "https://wiki.example/db", "https://wiki.example/db"],
-    ])("%s links to its remedy", (code, story, runbook, link) => {
-      const choices = { ...DEFAULT_RULE_OPTIONS, runbook };
-      const { severity, meaning, remedy } = PROBLEM_DEFINITIONS[code as keyof typeof PROBLEM_DEFINITIONS];
-      const expected = {
-        exp_labels: { cluster_name: "orders", cluster_id: "a", code, severity },
-        exp_annotations: {
-          summary: `orders: ${meaning}`,
-          description: remedy,
-          runbook_url: `${link}#${code}`,
-        },
-      };
-      const alertname = alertRules(choices).find(({ labels }) => labels["code"] === code)?.alert;
-      promtool(
+    test("a dozen clusters keep their own labels", () => {
+      const ids = Array.from({ length: 12 }, (_, index) => `c${index}`);
+      const all = { guacamole_cluster_writable: 0 };
+      const labelsOf = (id: string) => `team="${id}",zone="one"`;
+      expectLabels(
+        ids.map((id, index) => ({ id, labels: () => labelsOf(id), ...(index % 2 === 0 ? { all } : {}) })),
         {
-          input_series: seriesOf(story),
-          alert_rule_test: [{ alertname, eval_time: "5m", exp_alerts: [expected] }],
+          "3m": ids.flatMap((id, index) => (index % 2 === 0 ? alertOf("NotWritable", labelsOf(id), id) : [])),
         },
-        choices,
       );
+    });
+
+    test("labels that differ stay with their member, and the loss of one zone is no dead cluster", () => {
+      const all = { ...M3_AWAY, guacamole_cluster_writable: 0 };
+      const notWritable = alertOf("NotWritable", SHOP);
+      expectLabels([{ all, by: { m3: "dies" }, labels: spread }], {
+        "1m": [notWritable, alertOf("MemberUnreachable", ownLabelsOf("m3"))],
+        "10m": [notWritable, alertOf("MemberUnreachable", ownLabelsOf("m3"))],
+      });
+      expectLabels([{ ...DEAD, labels: spread }], { "10m": [alertOf("NoMemberAnswers", SHOP)] });
+    });
+
+    test.each(MEMBERS)(
+      "an unusual label that differs neither multiplies an alert nor changes when %s dies",
+      (dead) => {
+        const story: Story = {
+          all: { guacamole_cluster_writable: 0 },
+          by: { [dead]: "dies" },
+          labels: (member) => `shelf="${member}"`,
+        };
+        const expr =
+          'count(count_over_time(ALERTS{alertname="GuacamoleNotWritable",alertstate="firing"}[10m]))';
+        promtool({
+          input_series: seriesOf(story),
+          promql_expr_test: [{ expr, eval_time: "10m", exp_samples: [{ labels: "{}", value: 1 }] }],
+        });
+      },
+    );
+
+    test("a member that is not scraped has the labels of its cluster", () => {
+      const series = seriesOf({ all: M3_AWAY, labels: spread }).filter(
+        (each) => !each.series.includes("a-m3"),
+      );
+      const labels = `{${alertOf("MemberUnreachable", `${SHOP},member="m3"`)}}`;
+      const expr = "count without (alertstate, code, severity) (ALERTS)";
+      promtool({
+        input_series: series,
+        promql_expr_test: [{ expr, eval_time: "5m", exp_samples: [{ labels, value: 1 }] }],
+      });
+    });
+
+    test("a label `member` of the user's confuses no alert", () => {
+      const all = {
+        [warningOf("disk-low", "m2")]: 1,
+        'guacamole_warning{code="backup-failed"}': 1,
+        [LAG]: 61,
+      };
+      expectFiring(
+        [{ all, labels: (member) => `member="host-${member}"` }],
+        ["DiskLow m2", "BackupFailed", "StandbyBehind m3"],
+      );
+    });
+
+    test("a second disk is a second alert, and a disk that gets fuller resolves nothing", () => {
+      const all = {
+        [warningOf("disk-low", "m2")]: "1x5 stale",
+        [warningOf("disk-full", "m2")]: "_x6 1x9",
+        [warningOf("disk-low", "m1")]: "_x3 1x12",
+      };
+      const [first, second] = [alertOf("DiskLow", ownLabelsOf("m2")), alertOf("DiskLow", ownLabelsOf("m1"))];
+      expectLabels([{ all, labels: spread }], {
+        "2m": [first],
+        "6m": [first, second],
+        "8m": [first, second, alertOf("DiskFull", ownLabelsOf("m2"))],
+      });
+    });
+
+    test("a second failover is a second alert", () => {
+      expectLabels([{ all: { guacamole_failover_last_seconds: "0x4 300x20" }, labels: spread }], {
+        "4m": [alertOf("Failover", `${SHOP},began_at="0"`)],
+        "6m": [alertOf("Failover", `${SHOP},began_at="300"`)],
+      });
+    });
+
+    test("a member of 0.8.0, which names no member, neither doubles a warning nor hides it", () => {
+      const old = { 'guacamole_warning{code="disk-low",severity="warning"}': 1 };
+      const named = { [warningOf("disk-low", "m2")]: 1 };
+      expectFiring([{ all: old }], ["DiskLow"]);
+      expectFiring([{ by: { m1: named, m2: old, m3: old } }], ["DiskLow m2"]);
+      expectFiring([{ all: { ...old, ...named } }], ["DiskLow", "DiskLow m2"]);
+    });
+
+    test("warnings of a later release keep their labels and their members", () => {
+      const all = { [warningOf("new", "m1")]: 1, [warningOf("new", "m2")]: 1 };
+      expectLabels([{ all, labels: spread }], {
+        "5m": ["m1", "m2"].map((member) => alertOf("Warning", `${SHOP},member="${member}"`)),
+      });
+    });
+
+    test.each([null, "https://wiki.example/db"])(
+      "an alert names its member, and links to the runbook %p",
+      (runbook) => {
+        const { severity, meaning, remedy } = PROBLEM_DEFINITIONS["disk-low"];
+        const target = { cluster_name: "orders", cluster_id: "a", job: "guacamole-a", instance: "a-m2" };
+        const expected = {
+          exp_labels: { ...target, member: "m2", code: "disk-low", severity },
+          exp_annotations: {
+            summary: `orders, m2: ${meaning}`,
+            description: remedy,
+            ...(runbook === null ? {} : { runbook_url: `${runbook}#disk-low` }),
+          },
+        };
+        promtool(
+          {
+            input_series: seriesOf({ all: { [warningOf("disk-low", "m2")]: 1 } }),
+            alert_rule_test: [{ alertname: "GuacamoleDiskLow", eval_time: "5m", exp_alerts: [expected] }],
+          },
+          { ...DEFAULT_RULE_OPTIONS, runbook },
+        );
+      },
+    );
+
+    test("the dashboard counts and names warnings, in a rolling upgrade and with a label `member`", () => {
+      const named = { [warningOf("disk-low", "m1")]: 1, [warningOf("disk-low", "m2")]: 1 };
+      const by = { m1: named, m2: named, m3: { 'guacamole_warning{code="disk-low",severity="warning"}': 2 } };
+      const samplesByTitle = {
+        Warnings: [{ labels: "{}", value: 2 }],
+        "Replay lag": MEMBERS.map((member) => ({ labels: `{member="${member}"}`, value: 0 })),
+        "Warnings by code": [
+          { labels: '{code="disk-low"}', value: 2 },
+          ...["m1", "m2"].map((member) => ({ labels: `{code="disk-low",member="${member}"}`, value: 1 })),
+        ],
+      };
+      const queryOf = (title: string) =>
+        dashboard()
+          .panels.find((panel) => panel.title === title)
+          ?.targets[0]?.expr.replaceAll("$cluster_id", "a");
+      promtool({
+        input_series: [
+          { by, labels: () => 'member="yes"' },
+          { id: "b", all: { [LAG]: 9 } },
+        ].flatMap(seriesOf),
+        promql_expr_test: Object.entries(samplesByTitle).map(([title, samples]) => ({
+          expr: queryOf(title),
+          eval_time: "1m",
+          exp_samples: samples,
+        })),
+      });
     });
   },
 );
+
+test("a failover is as urgent in Prometheus as at the webhook", () => {
+  const rule = alertRules(DEFAULT_RULE_OPTIONS).find(({ alert }) => alert === "GuacamoleFailover");
+  const fence = { name: "primary.fenced", atMs: 0, fields: { reason: "silent" } };
+  expect([rule?.labels["severity"], isChosen({ events: [], minSeverity: "critical" }, fence)]).toEqual([
+    "critical",
+    true,
+  ]);
+});
