@@ -1,7 +1,9 @@
 /** Declares the spec's section `access`, which has the `pg_hba.conf` rules and the user name maps. */
 import { t } from "elysia";
 import { isSameJson } from "../../base/json-hash.ts";
+import { TLS_RULES } from "../../cluster/hba/hba-own.ts";
 import { IDENT_MAPS_MAX, OTHER_SITE_PREFIX, RULES_MAX } from "../../cluster/hba/hba-rule.ts";
+import { findPlainTextRule } from "../../cluster/hba/plain-text.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 import { section } from "../spec/section.ts";
@@ -27,7 +29,8 @@ export const access = section("access", {
       },
       {
         ...NO_EXTRA_PROPERTIES,
-        description: "The pg_hba.conf rules and user name maps; null restores the default rules",
+        description:
+          "The pg_hba.conf rules and user name maps; null restores the default rules, but keeps TLS required",
       },
     ),
   ),
@@ -40,6 +43,13 @@ export const access = section("access", {
     const sent = canonicalRules(withOtherSitePrefixes(state, rules), "access.rules");
     const hba = unmaskedRules(sent, state.spec.access?.hba ?? [], "access.rules");
     return buildAccessSpec(state, hba, canonicalMaps(identMaps, "access.identMaps"));
+  },
+  // The default rules of a cluster from an earlier release admit plain text. A file that was written before TLS
+  // was required there must not lift that requirement.
+  readNull({ state }) {
+    const { access: _, ...spec } = state.spec;
+    const wouldLiftTls = findPlainTextRule(state) === null && findPlainTextRule({ ...state, spec }) !== null;
+    return wouldLiftTls ? buildAccessSpec(state, TLS_RULES, []) : null;
   },
   // The comparison ignores `revision` and `untrusted`, which only record when and with which scope the rules
   // were set.

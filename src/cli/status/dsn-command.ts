@@ -63,7 +63,7 @@ export function dsnCommand(ports: CliPorts) {
     )
     .option(
       "--ca-file <path>",
-      "verify the server against this file on the application's host, which holds the output of 'guacamole certificates ca'",
+      "verify the server against this file on the application's host, which holds the output of 'guacamole certificates ca', or the CA of your own certificates",
       parseCaFileOption,
     )
     .addHelpText(

@@ -74,7 +74,7 @@ function usageNoticeFor(request: ConnectionRequest): string | null {
   const { format, mode } = request;
   const aboutCa =
     sslModeOf(request) === "require"
-      ? "ca is the output of 'guacamole certificates ca'. If the application takes only a URL, add --ca-file. "
+      ? "ca is the output of 'guacamole certificates ca', or the CA of your own certificates. If the application takes only a URL, add --ca-file. "
       : "";
   if (format === "node-postgres")
     return `${aboutCa}Add pool.on("error", console.error), and a handler on each client that you check out, or an ended session ends the process.`;
@@ -106,5 +106,5 @@ function certificateNoticeFor({ format, address, caFile, tls }: ConnectionReques
     format === "node-postgres" || caFile !== undefined
       ? "The client verifies the server's certificate, so"
       : "If the client verifies the server's certificate,";
-  return `${why} it must name ${host}: add "${host}" to [postgres] certificate-names in each host's guacamole.toml, and restart guacamole.`;
+  return `${why} it must name ${host}: add "${host}" to [postgres] certificate-names in each host's guacamole.toml, and restart guacamole. A certificate of your own must have the name too.`;
 }

@@ -142,7 +142,7 @@ export const DEFAULT_RULES: readonly HbaRule[] = [
  * The default rules of a new cluster. As in `DEFAULT_RULES`, the third rule is the one for the network, so
  * scripts that change or remove rule 3 work with every list.
  */
-const TLS_RULES: readonly HbaRule[] = [
+export const TLS_RULES: readonly HbaRule[] = [
   ...DEFAULT_RULES.slice(0, 2),
   rule("hostssl", "all", "all", "scram-sha-256"),
 ];

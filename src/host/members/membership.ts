@@ -268,8 +268,8 @@ export function memberFromConfig(config: MemberConfig, id: MemberId): Member {
 }
 
 /** Returns all host names and IP addresses of this member, for its certificate. */
-export function certificateHostsOf({ api, peer, postgres }: MemberConfig): readonly string[] {
-  const addresses = [api.advertise, peer.advertise, ...(postgres === null ? [] : [postgres.advertise])];
+export function certificateHostsOf({ api, peer, postgres, pooler }: MemberConfig): readonly string[] {
+  const addresses = [api, peer, postgres, pooler].flatMap((endpoint) => endpoint?.advertise ?? []);
   return [
     ...new Set([
       ...addresses.map((address) => address.slice(0, address.lastIndexOf(":")).replace(/^\[(.*)\]$/, "$1")),

@@ -315,3 +315,21 @@ describe("POST /v1/access/hba/explain", () => {
     expect(await refused({ user: "app", member: "m9" })).toEqual([404, "member-unknown"]);
   });
 });
+
+test("a file without rules keeps TLS required in a cluster whose default admits plain text, but a reset does not", async () => {
+  const fake = living();
+  const networkRule = async () => (await read<HbaDocument>(await ask(fake, "GET", PATH))).rules.at(-1)?.type;
+  const applyFile = () => ask(fake, "PUT", "/v1/spec", { access: null }, {}, ADMIN);
+  await applyFile();
+  expect([await networkRule(), fake.state?.spec.access]).toEqual(["host", undefined]);
+
+  await ask(fake, "PUT", PATH, { rules: [RULE] });
+  expect((await applyFile()).status).toBe(200);
+  expect([await networkRule(), fake.state?.spec.access?.hba.length]).toEqual(["hostssl", 3]);
+  const generation = fake.state?.generation;
+  await applyFile();
+  expect(fake.state?.generation).toBe(generation);
+
+  await ask(fake, "DELETE", PATH);
+  expect(await networkRule()).toBe("host");
+});
