@@ -1,7 +1,7 @@
 /** docs/reference/spec.md is generated from the schemas of the sections. `test/manual/api.test.ts` applies its example. */
 import { expect, test } from "bun:test";
 import { parse } from "yaml";
-import type { Schema } from "../../src/api/server/openapi-schema.ts";
+import type { Schema } from "../../src/api/server/openapi-keywords.ts";
 import { DOCUMENT_SECTIONS, describeSpec } from "../../src/api/spec/spec-body.ts";
 import { NEW_CLUSTER_SPEC } from "../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../src/cluster/state.ts";

@@ -3,7 +3,7 @@
  * client that validates answers would reject the whole answer for one value that it does not know.
  */
 import { asRecord, isRecord, mapValues } from "../../base/records.ts";
-import type { Schema } from "./openapi-schema.ts";
+import type { Schema } from "./openapi-keywords.ts";
 
 /** A longer list would bury the description. The manual has a table for each of them. */
 const NAMED_VALUES_MAX = 40;

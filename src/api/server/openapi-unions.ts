@@ -3,7 +3,7 @@
  * language without unions would read only the first alternative, or none. Requests are still checked against
  * the union itself.
  */
-import type { Schema } from "./openapi-schema.ts";
+import type { Schema } from "./openapi-keywords.ts";
 
 const ANY_OF = new Intl.ListFormat("en-GB", { type: "disjunction" });
 

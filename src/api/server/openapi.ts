@@ -220,10 +220,11 @@ function namedExamplesOf(examples: readonly unknown[] = []): object | undefined 
 
 function answersOf(endpoint: Endpoint, all: readonly Endpoint[], schemas: SchemaComponents): object {
   const { answers = { 200: undefined }, produces } = endpoint;
-  const format = produces === "application/octet-stream" ? "binary" : undefined;
   const responses = Object.entries(answers).map(([status, schema]) => {
     const isOperation = status === "202" && schema === OperationSchema;
     const headers = { ...(hasEtag(endpoint, all) && ETAG), ...(isOperation && LOCATION) };
+    // A C# client parses every answer as JSON, unless it is plain text or a file.
+    const format = schema === undefined && produces !== "text/plain" ? "binary" : undefined;
     const content = {
       ...(schema && { "application/json": { schema: schemas.translate(schema) } }),
       ...(produces && { [produces]: { schema: { type: "string", format } } }),

@@ -2,7 +2,7 @@
  * Derives the JSON Schema of a spec file, for editors, from the schema that guacamole checks. It adds what a
  * file may have beyond the API's document: `{file: PATH}` for any text, `sites`, and keys for YAML anchors.
  */
-import type { Schema } from "../../api/server/openapi-schema.ts";
+import type { Schema } from "../../api/server/openapi-keywords.ts";
 import { SPEC_FILE_VALIDATOR } from "../../api/spec/spec-form.ts";
 import { mapValues } from "../../base/records.ts";
 

@@ -46,7 +46,7 @@ const FURNITURE: readonly (readonly [method: string, path: string, body?: object
     { name: "staff", map: "krb", systemUser: "ann", databaseUser: "app" },
   ],
   ["POST", "/v1/access/break-glass", { reason: "a test of generated clients", address: "127.0.0.1" }],
-  ["PUT", "/v1/maintenance-window", { schedule: "0 3 * * 0", duration: "1h", restartPending: false }],
+  ["PATCH", "/v1/maintenance-window", { schedule: "0 3 * * 0", duration: "1h", restartPending: false }],
   ["PUT", "/v1/replication/slots/backup"],
   ["PUT", "/v1/replication/publications/sales/orders", { allTables: true }],
   ["PUT", "/v1/replication/consumers/sales/orders", {}],

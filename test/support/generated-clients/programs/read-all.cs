@@ -30,7 +30,7 @@ while (database.State != "in-force" && database.State != "impossible")
 await api.PostV1AccessHbaRulesAsync(new()
 {
     Name = "csharp", Type = HbaRuleAdditionType.Hostssl, Databases = ["csharp"], Users = ["csharp"], Address = "10.0.0.0/8",
-    Method = HbaRuleAdditionMethod.ScramSha256,
+    Method = "scram-sha-256",
 });
 Console.WriteLine($"database {database.State}");
 Console.WriteLine($"primary {(await api.GetV1ClusterAsync()).Reign.Primary}");

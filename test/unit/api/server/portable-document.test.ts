@@ -74,6 +74,13 @@ describe("the OpenAPI document", () => {
     expect(pathsOf(places.filter(isFault))).toEqual([]);
   });
 
+  test("describes an answer that is neither JSON nor plain text as a file", () => {
+    const files = OPERATIONS.map(({ responses }) => responses[200]?.content ?? {})
+      .filter((content) => !("application/json" in content || "text/plain" in content))
+      .flatMap((content) => Object.values(content));
+    expect(new Set(files.map(({ schema }) => schema.format))).toEqual(new Set(["binary"]));
+  });
+
   test("closes a list in an answer only if requests take it, or if it never grows", () => {
     const listOf = ({ schema }: Place) => schema.enum?.toSorted().join();
     const taken = new Set(IN_REQUESTS.map(listOf));
