@@ -86,10 +86,13 @@ describeLife(
       await api.settle();
     });
 
-    for (const { title, name, make, run } of CLIENTS)
+    part("are generated and compiled", async (life) => {
+      await Promise.all(CLIENTS.map(async ({ name, make }) => make(await directoryFor(life, name, api.document))));
+    });
+
+    for (const { title, name, run } of CLIENTS)
       part(`${title} makes changes, and reads every resource`, async (life) => {
-        const directory = await directoryFor(life, name, api.document);
-        await make(directory);
+        const directory = join(life.cluster.root, name);
         const reads = readsOf(api.document);
         const given = {
           ...connectionTo(life),

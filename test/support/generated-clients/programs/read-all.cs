@@ -37,7 +37,8 @@ Console.WriteLine($"primary {(await api.GetV1ClusterAsync()).Reign.Primary}");
 
 foreach (var method in typeof(Client).GetMethods().Where(each => Regex.IsMatch(each.Name, "^Get.*Async$")))
 {
-    var name = Regex.Replace(method.Name, "Async$|_", "").ToLowerInvariant();
+    // The function for `/async` gets no second suffix.
+    var name = Regex.Replace(method.Name, "(?<!^Get)Async$|_", "").ToLowerInvariant();
     var arguments = method.GetParameters().Select(each =>
         each.IsOptional ? Type.Missing : Convert.ChangeType(given["arguments"][name][each.Name].ToString(), each.ParameterType));
     var outcome = "read";
