@@ -9,9 +9,9 @@ import type { MemberId } from "../../base/ids.ts";
 import { forecastReplay, type ReplayForecast } from "../../cluster/failover/replay-forecast.ts";
 import { electionMsOf, failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
 import { asSeenByClients, type PrimaryStatus } from "../../cluster/observation.ts";
-import type { EpochState, SyncStandbys } from "../../cluster/safety/epoch-state.ts";
+import { commitRulesOf, type EpochState, type SyncStandbys } from "../../cluster/safety/epoch-state.ts";
 import { mayDegradeQuorum, wouldCommitsWait } from "../../cluster/spec/spec.ts";
-import { type FailoverRecord, leaseMsOf, memberName } from "../../cluster/state.ts";
+import { type FailoverRecord, leaseMsOf, memberById, memberName } from "../../cluster/state.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import {
   couldPledge,
@@ -288,6 +288,15 @@ function explainFirstCommit(
   // A standby that receives no WAL falls behind with the next commit, so one of the working ones is promoted.
   // Even `degrade` does not lower k of a first rule while the rule's standbys run (`replaceUnsettledRule`).
   if (cohort.k > 0 && workingIds.length - 1 < cohort.k) return { writes: "blocked", detail: null };
+  // Which synchronous standby has the last commit is chance, whatever their positions are at this moment.
+  const barredId = commitRulesOf(reign)
+    .flatMap(({ standbyIds }) => standbyIds)
+    .find((id) => !lostIds.has(id) && memberById(view.state, id)?.tags.isNoFailover === true);
+  if (barredId !== undefined)
+    return {
+      writes: "unknown",
+      detail: `${memberName(view.state, barredId)} may not be promoted, but is synchronous, and the failover waits if it alone has the last commit`,
+    };
   if (hasDiskProblem(view, successorId))
     return {
       writes: "unknown",

@@ -41,6 +41,8 @@ const DEFECTS = {
   },
   "lost host": ({ world }, host) => lose(world, host),
   "frozen member": (_, { process }) => process?.freeze(),
+  "no promotion": (simulation, { id }) =>
+    simulation.agree({ kind: "set-member-tags", memberId: id, tags: { isNoFailover: true } }),
   pause: (simulation) => simulation.togglePause(),
 } satisfies Record<string, (simulation: Simulation, standby: Host) => void>;
 

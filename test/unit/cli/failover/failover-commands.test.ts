@@ -134,6 +134,7 @@ test("a refused guacamole failover shows which loss could be accepted, and how",
   fake.observations.delete(M3);
   fake.observations.set(M1, observed(statusOf(M1, PRIMARY)));
   fake.selfId = M2;
+  fake.local = statusOf(M2, STANDBY);
   const { code, out, err } = await member.guacamole(["failover"]);
   expect([code, out]).toEqual([3, ""]);
   expect(err).toContain(`guacamole: ${wording("primary-is-being-replaced-already")}`);

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { DEFAULT_TAGS } from "../../../../src/cluster/member.ts";
 import { DEFAULT_QUORUM, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState, FailoverRecord } from "../../../../src/cluster/state.ts";
 import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
@@ -113,6 +114,19 @@ test("degrade promises nothing while a standby runs but does not stream, because
     m3: NOT_STREAMING.m3,
   });
   expect(decideSyncStandbys(view, first, successor)?.kind).toBe("hold");
+});
+
+test("a synchronous standby that may not be promoted makes it unknown, although it is not ahead now", () => {
+  const members = [
+    member("m1"),
+    member("m2"),
+    member("m3", { tags: { ...DEFAULT_TAGS, isNoFailover: true } }),
+  ];
+  const writesWith = (...names: string[]) =>
+    predictLoss(snapshotOf({}, clusterState({ members, reign: reign({ cohort: cohort(1, ...names) }) })), [
+      id("m1"),
+    ]).writes;
+  expect([writesWith("m2", "m3"), writesWith("m2")]).toEqual(["unknown", "available"]);
 });
 
 test("a failover that has waited does not become the next estimate", () => {
