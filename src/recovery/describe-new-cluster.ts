@@ -64,7 +64,7 @@ export function describeNewCluster(
       : []),
     ...forks.map((divergedTimeline) => `Not replayed: ${divergedTimeline}.`),
     isNewCopy
-      ? `The spec is as of ${stateAt}. The copy has its own name, CA and internal passwords, and no API token or identity provider. 'guacamole token create' makes a token.`
+      ? `The spec is as of ${stateAt}. The copy has its own name, CA and internal passwords, and no API token or identity provider. 'guacamole token create NAME --scope admin' makes a token.`
       : `The spec, API tokens and CA are as of ${stateAt}. Repeat any later changes: a token or certificate that was revoked since is valid again.`,
     ...(tokens === ""
       ? []
