@@ -40,6 +40,12 @@ export const BackupSchema = t.Object(
           "A backup of data that a major version upgrade or its rollback has replaced. Restores and the retention skip it",
       }),
     ),
+    isOfOtherCluster: t.Optional(
+      t.Boolean({
+        description:
+          "A backup with another system identifier, as of an earlier cluster that used this storage. Restores and the retention skip it",
+      }),
+    ),
     seenBy: t.Array(t.String(), { description: "The members whose hosts have it" }),
     path: t.String({ description: "Its directory on those hosts, or pgBackRest's stanza" }),
   },

@@ -1,3 +1,4 @@
+import { isBackupOfOtherCluster } from "../../cluster/backup/backup.ts";
 import { isDrillWithoutBackups } from "../../cluster/backup/drill.ts";
 import { assessBackups } from "../../cluster/backup/faults.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
@@ -106,6 +107,7 @@ async function describeBackups(ports: ApiPorts, callsMax = 1): Promise<BackupsDo
       ...(snapshot.state.formerSystems?.includes(backup.systemIdentifier ?? "")
         ? { isOfOtherMajor: true }
         : {}),
+      ...(isBackupOfOtherCluster(snapshot.state, backup) ? { isOfOtherCluster: true } : {}),
       seenBy,
       path: backup.command === undefined ? `${directory}/${backup.name}` : directory,
     })),

@@ -1,5 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { BackupsDocument, BegunBackupDocument } from "../../api/backup/backup-documents.ts";
+import { explainBackupMarks, renderBackupType } from "../../api/backup/backup-texts.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { BACKUP_TYPES } from "../../cluster/backup/backup-tool.ts";
 import { clientCommand, openClient, printResult, requestAndPrint } from "../client/client-command.ts";
@@ -20,8 +21,6 @@ const POLL_MS = 500;
  * The deadline for starting a backup. It is long because the primary may have to write a checkpoint first.
  */
 const BEGIN_DEADLINE_MS = 70_000;
-const OTHER_MAJOR_NOTE =
-  "Backups of another major version cannot be restored into this cluster, and the retention does not remove them. Remove them and their WAL when you no longer need them.";
 
 /** Builds the command `guacamole backup`. */
 export function backupCommand(ports: CliPorts) {
@@ -110,30 +109,22 @@ function listCommand(ports: CliPorts) {
 }
 
 function renderBackups({ backups, running, problems, ...recoveryWindow }: BackupsDocument): string {
-  const rows = backups.map(
-    ({
+  const rows = backups.map((backup) => {
+    const { name, endedAt, bytes, isVerified, failedRehearsal, stateKeys = [], path } = backup;
+    const checked = failedRehearsal == null ? (isVerified ? "yes" : "no") : "restore test failed";
+    return [
       name,
-      type = "full",
-      endedAt,
-      bytes,
-      isVerified,
-      failedRehearsal,
-      stateKeys = [],
-      path,
-      isOfOtherMajor,
-    }) => [
-      name,
-      isOfOtherMajor === true ? `${type}, other major` : type,
+      renderBackupType(backup),
       endedAt,
       renderBytes(bytes),
-      failedRehearsal == null ? (isVerified ? "yes" : "no") : "restore test failed",
+      backup.isOfOtherCluster === true ? "-" : checked,
       stateKeys.length === 0 ? "no" : stateKeys.join(", "),
       path,
-    ],
-  );
+    ];
+  });
   const notes = [
     renderRecoveryWindow(recoveryWindow),
-    ...(backups.some(({ isOfOtherMajor }) => isOfOtherMajor) ? [OTHER_MAJOR_NOTE] : []),
+    ...explainBackupMarks(backups),
     ...running.map(({ member, name }) => `${member} is taking the backup ${name}.`),
     ...problems.map(({ member, problem }) => `${member}: ${problem}`),
   ];

@@ -67,6 +67,15 @@ export function isBackupOfCluster(
   return !isExpiring && (backup.systemIdentifier ?? systemIdentifier) === systemIdentifier;
 }
 
+/** Checks whether a backup is known to be of data that this cluster has never had, also not in another major version. */
+export function isBackupOfOtherCluster(
+  { systemIdentifier, formerSystems = [] }: Pick<ClusterState, "systemIdentifier" | "formerSystems">,
+  backup: Pick<Backup, "systemIdentifier">,
+): boolean {
+  if (systemIdentifier === null || backup.systemIdentifier === undefined) return false;
+  return ![systemIdentifier, ...formerSystems].includes(backup.systemIdentifier);
+}
+
 /**
  * Groups backups into backup sets, oldest first. A set is a full backup with the backups that build on it,
  * and is retained or removed as a unit.

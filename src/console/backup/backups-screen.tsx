@@ -1,4 +1,5 @@
 import type { BackupsDocument } from "../../api/backup/backup-documents.ts";
+import { explainBackupMarks, renderBackupType } from "../../api/backup/backup-texts.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { ActionButton } from "../acting/action-button.tsx";
@@ -128,18 +129,25 @@ function BackupList({ backups: { backups, running, problems } }: { readonly back
           {member}: {problem}
         </Note>
       ))}
+      {explainBackupMarks(backups).map((note) => (
+        <Note key={note} tone="plain">
+          {note}
+        </Note>
+      ))}
       <Table
         rows={backups.toReversed()}
         empty="No reachable host has a backup."
         columns={[
           ["Backup", ({ name, path }) => <span title={path}>{name}</span>],
-          ["Type", ({ type = "full", isOfOtherMajor }) => (isOfOtherMajor ? `${type}, other major` : type)],
+          ["Type", renderBackupType],
           ["Ended", ({ endedAt }) => <AbsoluteTime at={endedAt} />],
           ["Size", ({ bytes }) => renderBytes(bytes)],
           [
             "Verified",
-            ({ isVerified, failedRehearsal }) =>
-              failedRehearsal != null ? (
+            ({ isVerified, failedRehearsal, isOfOtherCluster }) =>
+              isOfOtherCluster ? (
+                "–"
+              ) : failedRehearsal != null ? (
                 <Status tone="bad">restore test failed</Status>
               ) : (
                 <Status tone={isVerified ? "good" : "warn"}>{isVerified ? "yes" : "no"}</Status>
