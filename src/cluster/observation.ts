@@ -39,7 +39,7 @@ import type { RetainedWalReport } from "./replication/retained-wal.ts";
 import type { NamedSlot } from "./replication/slot-advice.ts";
 import type { SubscriptionProblem } from "./replication/subscriptions.ts";
 import type { BreakGlassStatus } from "./roles/break-glass.ts";
-import type { RestoredRole } from "./roles/catalog.ts";
+import type { DeclaredItem, RestoredRole } from "./roles/catalog.ts";
 import type { SyncStandbysId } from "./safety/epoch-state.ts";
 import type { Ancestor, TimelineEpoch } from "./safety/timelines.ts";
 import type { LinkStatus, RivalSite } from "./site/link.ts";
@@ -441,6 +441,8 @@ export interface DeclaredObjectsStatus {
   readonly impossible: number;
   readonly drift: number;
   readonly pending: number;
+  /** The first few objects that `impossible` and `drift` count, and the number of further ones. Absent if there are none. */
+  readonly differing?: { readonly first: readonly DeclaredItem[]; readonly unnamed: number };
   /** The first few restored roles, and the number of further ones. `drift` counts none of them. Absent if there are none. */
   readonly restoredRoles?: { readonly first: readonly RestoredRole[]; readonly unnamed: number };
   /**

@@ -1,6 +1,7 @@
 /** Collects the warnings that `guacamole status` shows. Each has a code, a text and a hint. */
 
 import { SEVERITIES, WARNINGS } from "../../cluster/monitoring/warning-codes.ts";
+import type { DeclaredObjectsStatus } from "../../cluster/observation.ts";
 import { LOWERED_LIMIT_ADVICE } from "../../cluster/parameters/parameter-rules.ts";
 import { copyRemedyOf } from "../../cluster/replication/copy-status.ts";
 import { isMemberSlot } from "../../cluster/replication/logical-slots.ts";
@@ -285,15 +286,26 @@ function describeSharedStandbyNames(snapshot: ClusterSnapshot): Warning[] {
 function describeDeclaredDrift(snapshot: ClusterSnapshot): Warning[] {
   const { reign } = snapshot.state;
   const declared = reign === null ? undefined : statusOf(snapshot, reign.primaryId)?.declared;
-  const { impossible = 0, drift = 0 } = declared ?? {};
+  const { impossible = 0, drift = 0, differing } = declared ?? {};
   if (impossible + drift === 0) return [];
   return [
     {
       code: "declared-otherwise",
-      text: `Some roles, databases, publications, subscriptions or slots on the primary differ from the spec: ${impossible} could not be applied, ${drift} were changed manually.`,
+      text: `${describeDifferingObjects(differing)} Of the declarations, ${impossible} could not be applied, and ${drift} were changed manually.`,
       hint: "'guacamole role list', 'guacamole database list', 'guacamole publication list', 'guacamole subscription list' and 'guacamole slot list' show which, and why.",
     },
   ];
+}
+
+/** Names the objects in a short sentence. A primary of the previous release reports no names. */
+function describeDifferingObjects(differing: DeclaredObjectsStatus["differing"]): string {
+  if (differing === undefined) return "Some roles or databases differ from the spec.";
+  const { first, unnamed } = differing;
+  const names = [
+    ...first.map(({ kind, name }) => `${kind} ${name}`),
+    ...(unnamed === 0 ? [] : [`${unnamed} more`]),
+  ];
+  return `The ${new Intl.ListFormat("en-GB").format(names)} ${names.length === 1 ? "differs" : "differ"} from the spec.`;
 }
 
 const OVERLAPS_LISTED_MAX = 5;

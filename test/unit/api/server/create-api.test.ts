@@ -762,6 +762,16 @@ describe("read requests", () => {
     expect(await warnings()).toMatchObject([
       { code: "declared-otherwise", text: expect.stringContaining(wording("could-not-be-applied", "2")) },
     ]);
+    const first = [
+      { kind: "role", name: "app" },
+      { kind: "database", name: "shop" },
+    ] as const;
+    const differing = { first, unnamed: 1 };
+    fake.local = statusOf(fake.selfId, PRIMARY, { declared: { ...declared, drift: 3, differing } });
+    const [named] = await warnings();
+    expect(named?.text).toStartWith("The role app, database shop and 1 more differ from the spec. ");
+    // The Ansible role recognizes these words.
+    expect(named?.text).toContain(" 0 could not");
   });
 
   test("a linearizable read waits for the log, and says if it cannot", async () => {
