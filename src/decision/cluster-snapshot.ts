@@ -243,9 +243,10 @@ export function writability(snapshot: ClusterSnapshot): Writability {
     return notWritable(
       `commits are blocked: the standbys of ${name} are connected, but too few acknowledge its WAL`,
     );
+  const workingCount = streamingStandbysOf(state, cohort, { standbys }).length;
   return {
     isWritable: true,
-    reason: `${name} accepts writes, and ${streamingCount} synchronous ${streamingCount === 1 ? "standby streams" : "standbys stream"}`,
+    reason: `${name} accepts writes, and ${workingCount} synchronous ${workingCount === 1 ? "standby streams" : "standbys stream"}`,
   };
 }
 

@@ -1,15 +1,35 @@
 /** Renders the steps of a failover, their durations and its losses, for the command line and the console. */
 import { renderDuration } from "../../base/duration.ts";
+import { isFailover } from "../../cluster/failover/failover-history.ts";
 import type { FailoverDocument } from "./failover-documents.ts";
 
+/** Returns a title such as `Failover from m1 to m2`. A primary that has come back in place has only restarted. */
+export function titleOfChange(change: Pick<FailoverDocument, "kind" | "reason" | "from" | "to">): string {
+  const { kind, from, to } = change;
+  if (from === to) return `Restart of the primary ${from}`;
+  const name =
+    kind === "switchover" ? "Switchover" : isFailover(change) ? "Failover" : "Change of the primary";
+  return `${name} from ${from}${to === null ? "" : ` to ${to}`}`;
+}
+
 /**
- * Renders how long writes were unavailable. If the start of the downtime is unknown (`pauseMs` is null), the
- * result is only a lower bound, which is taken from the phases.
+ * Renders how long writes were unavailable, or a dash if they have not resumed. The phases are no estimate for a
+ * downtime whose start nobody saw: they begin at the decision, which may have come hours later.
  */
 export function renderDowntime(failover: FailoverDocument): string {
   const { pauseMs } = failover;
-  const knownMs = pauseMs ?? elapsedMsAtPhaseEnd(failover, "writable");
-  return `${pauseMs === null && knownMs !== null ? "over " : ""}${renderMs(knownMs)}`;
+  return pauseMs === null && elapsedMsAtPhaseEnd(failover, "writable") !== null
+    ? "unknown"
+    : renderMs(pauseMs);
+}
+
+/** Says in one sentence how long writes were unavailable, or what is known instead. */
+export function describeDowntime({ pauseMs, phases }: FailoverDocument): string {
+  if (pauseMs !== null) return `Downtime: ${renderMs(pauseMs)}.`;
+  const writable = phases.find(({ phase }) => phase === "writable");
+  return writable === undefined
+    ? "It is unknown when writes resumed, or whether they did."
+    : `Downtime: unknown, because no member saw when writes stopped. They resumed ${renderMs(writable.afterMs)} after the decision.`;
 }
 
 /**

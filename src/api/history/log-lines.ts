@@ -2,12 +2,11 @@
 
 import type { LogLine } from "../../base/log.ts";
 import type { StoredEvent } from "../../cluster/consensus.ts";
-import { isFailover } from "../../cluster/failover/failover-history.ts";
 import type { ClusterState, FailoverRecord } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { leaderlessWarning } from "../../decision/monitoring/watched-warnings.ts";
 import { describeFailover } from "../failover/failover-routes.ts";
-import { renderDowntime, renderOtherLosses } from "../failover/failover-steps.ts";
+import { renderDowntime, renderOtherLosses, titleOfChange } from "../failover/failover-steps.ts";
 import { describeAuthor } from "../http/describe-operation.ts";
 import { notificationOf } from "../monitoring/notification.ts";
 import { describeAvailabilityProblems } from "../status/describe-service.ts";
@@ -50,8 +49,7 @@ export function linesOfChange(state: ClusterState, record: FailoverRecord) {
   const change = describeFailover(state, record);
   const { number, kind, from, to, loss, cancelledLoss, reasonText } = change;
   const isPlanned = kind === "switchover";
-  const changeName = isPlanned ? "Switchover" : isFailover(record) ? "Failover" : "Change of the primary";
-  const title = from === to ? `Restart of the primary ${to}` : `${changeName} from ${from} to ${to}`;
+  const title = titleOfChange(change);
   const commitsText =
     loss === null
       ? (cancelledLoss ?? "No synchronous commit was lost.")

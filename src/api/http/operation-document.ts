@@ -54,6 +54,9 @@ export const OperationSchema = t.Object(
       description:
         "Poll until it is `succeeded` or `failed`, which are final. The last line of `log` says why it failed",
     }),
+    isCancelled: t.Optional(
+      t.Literal(true, { description: "An operator has cancelled it. It ends with the status `failed`" }),
+    ),
     phase: growingText(
       Object.keys(OPERATION_PHASES),
       withMeanings(

@@ -9,6 +9,7 @@ import { writeDowntimeMsOf } from "../../cluster/failover/write-downtime.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { isReason, REASONS } from "../../decision/reasons.ts";
 import { describeCancelledLoss } from "../failover/describe-cancel-hold.ts";
+import { titleOfChange } from "../failover/failover-steps.ts";
 import { toInstant, toWholeSecondInstant } from "../http/instant.ts";
 import type { ClusterDocument } from "./cluster-documents.ts";
 
@@ -20,9 +21,7 @@ export function describeRecentFailover(
 ): NonNullable<ClusterDocument["recentFailover"]> | null {
   const record = failovers.findLast(isFailover);
   if (record === undefined || wallMs - record.atMs > RECENT_FAILOVER_MS) return null;
-  const { number, from, to, atMs, reason, loss, lost } = record;
-  const headline =
-    to === from ? `Restart of the primary ${from}` : `Failover from ${from}${to === null ? "" : ` to ${to}`}`;
+  const { number, to, atMs, reason, loss, lost } = record;
   const latestRecord = failovers.at(-1);
   const downtimeMs = writeDowntimeMsOf(failovers, record);
   const { count = 0, first = [] } = lost?.emptied ?? {};
@@ -33,7 +32,7 @@ export function describeRecentFailover(
   );
   const cancelledLoss = describeCancelledLoss(record);
   const sentences = [
-    `${headline} at ${toWholeSecondInstant(atMs)}${to === null ? ", not finished" : ""}.`,
+    `${titleOfChange(record)} at ${toWholeSecondInstant(atMs)}${to === null ? ", not finished" : ""}.`,
     isReason(reason) && `Cause at that time: ${REASONS[reason]}`,
     downtimeMs !== null && `Writes were unavailable for ${renderDuration(downtimeMs)}.`,
     loss !== null && `Acknowledged commits may have been lost: ${loss}.`,

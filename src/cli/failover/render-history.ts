@@ -1,5 +1,6 @@
 import type { FailoverDocument } from "../../api/failover/failover-documents.ts";
 import {
+  describeDowntime,
   elapsedMsAtPhaseEnd,
   kindsOfLoss,
   renderDowntime,
@@ -8,6 +9,7 @@ import {
   renderOtherLosses,
   type Step,
   stepsOf,
+  titleOfChange,
 } from "../../api/failover/failover-steps.ts";
 import { RESTORE_LOSS_TEXT } from "../../cluster/backup/restore.ts";
 import { type Column, renderFittingTable, renderTable, withoutControls } from "../client/render-table.ts";
@@ -35,7 +37,7 @@ export function renderFailovers(
       text: ({ reason, loss }) => (loss === RESTORE_LOSS_TEXT ? `${reason} (restore)` : reason),
     },
     { head: "downtime", text: renderDowntime, omitRank: 2 },
-    { head: "rejoined after", text: (row) => renderMs(elapsedMsAtPhaseEnd(row, "rejoined")), omitRank: 5 },
+    { head: "rejoined after", text: renderRejoinTime, omitRank: 5 },
     {
       head: "loss",
       text: lossInBrief,
@@ -43,6 +45,12 @@ export function renderFailovers(
     },
   ];
   return renderFittingTable(columns, failovers, widthMax, "'guacamole history show NO', or --output json");
+}
+
+/** Renders the time from the failure until all standbys streamed again, which needs the start of the failure. */
+function renderRejoinTime(failover: FailoverDocument): string {
+  const elapsedMs = elapsedMsAtPhaseEnd(failover, "rejoined");
+  return elapsedMs !== null && failover.detectionMs === null ? "unknown" : renderMs(elapsedMs);
 }
 
 function lossInBrief(failover: FailoverDocument): string {
@@ -64,10 +72,12 @@ const BAR_WIDTH = 30;
  * bars too short to read.
  */
 export function renderFailover(failover: FailoverDocument): string {
-  const { number, kind, from, to, reason, reasonText, at, by } = failover;
+  const { number, kind, from, to, reason, reasonText, at, by, pauseMs } = failover;
   const requestedBy = by === "leader" ? "" : `, by ${by}`;
   const headerLines = [
-    `No. ${number}, ${kind === "switchover" ? kind : `${kind} failover`}: ${from} -> ${to ?? "not chosen yet"}`,
+    from === to
+      ? `No. ${number}: ${titleOfChange(failover)}`
+      : `No. ${number}, ${kind === "switchover" ? kind : `${kind} failover`}: ${from} -> ${to ?? "not chosen yet"}`,
     `${at}${requestedBy}`,
     `${reason}: ${reasonText}`,
   ];
@@ -84,7 +94,9 @@ export function renderFailover(failover: FailoverDocument): string {
     "",
     ...(elapsedMsAtPhaseEnd(failover, "writable") === null
       ? []
-      : [`Writes were unavailable for ${renderDowntime(failover)}.`]),
+      : [
+          pauseMs === null ? describeDowntime(failover) : `Writes were unavailable for ${renderMs(pauseMs)}.`,
+        ]),
     ...renderLosses(failover),
   ];
   return `${parts.map(withoutControls).join("\n").trimEnd()}\n`;

@@ -1,11 +1,13 @@
 import { useSignal } from "@preact/signals";
 import { useContext, useEffect, useRef } from "preact/hooks";
 import { resultOfOperation } from "../../api/history/operation-texts.ts";
+import type { OperationDocument } from "../../api/http/operation-document.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { clusterFingerprintOf } from "../client/cluster-fingerprint.ts";
 import { requestInSession } from "../client/session.ts";
 import { usePolledRoute } from "../client/use-read.ts";
-import { OPERATION_TONES, OperationLog, OperationProgress } from "../history/operation-view.tsx";
+import { operationStateOf } from "../history/operation-state.ts";
+import { OperationLog, OperationProgress } from "../history/operation-view.tsx";
 import { Note, WhenLoaded } from "../parts/blocks.tsx";
 import { Command, TextWithCommands } from "../parts/command.tsx";
 import { ActionPermission, dialogAction } from "./action-button.tsx";
@@ -18,6 +20,7 @@ import {
   commandLineOfPlan,
   type ImpactQuery,
 } from "./plans.ts";
+import { useRefusal } from "./use-refusal.ts";
 
 /** The deadline is long because a request for a backup may wait for a checkpoint before it is answered. */
 const DEADLINE_MS = 70_000;
@@ -65,6 +68,9 @@ function Dialog({ act, cluster }: { readonly act: ConsoleAction; readonly cluste
     (hasPrimaryChanged
       ? "The primary has changed since this dialog was opened. Close it and check again."
       : plan.objection);
+  const isWorthAsking = sent.value === null && objection === undefined;
+  const refusal = useRefusal(isWorthAsking ? plan.dryRun : undefined, clusterFingerprintOf(cluster));
+  const maySend = objection === undefined && refusal === null;
 
   const send = async (key: string) => {
     const previousKey = sent.value?.key;
@@ -79,7 +85,7 @@ function Dialog({ act, cluster }: { readonly act: ConsoleAction; readonly cluste
   };
   const submit = (event: Event) => {
     event.preventDefault();
-    if (isEditable && objection === undefined) void send(crypto.randomUUID());
+    if (isEditable && maySend) void send(crypto.randomUUID());
   };
 
   return (
@@ -91,19 +97,16 @@ function Dialog({ act, cluster }: { readonly act: ConsoleAction; readonly cluste
         {isEditable && (
           <>
             <ActionOptions act={act} cluster={cluster} />
-            <h3>What will happen</h3>
-            <ul class="points">
-              {plan.effects.map((effect) => (
-                <li key={effect}>{effect}</li>
-              ))}
-            </ul>
-            {plan.price !== undefined && <Impact cluster={cluster} query={plan.price} />}
+            {refusal === null && <Effects plan={plan} cluster={cluster} />}
             <h3>Equivalent command</h3>
           </>
         )}
         <Command text={commandLineOfPlan(plan)} isBlock />
         <div class="stack" role="status">
           {sent.value !== null && <OutcomeNote outcome={outcome} />}
+          {refusal !== null && (
+            <Refusal title="This is not possible now." text={refusal.detail} hint={refusal.hint ?? ""} />
+          )}
           {isEditable && objection !== undefined && <p class="quiet">{objection}</p>}
         </div>
         <div class="tools end">
@@ -111,7 +114,7 @@ function Dialog({ act, cluster }: { readonly act: ConsoleAction; readonly cluste
             Close
           </button>
           {isEditable && (
-            <button type="submit" class="button main" disabled={objection !== undefined}>
+            <button type="submit" class="button main" disabled={!maySend}>
               {plan.verb}
             </button>
           )}
@@ -123,6 +126,33 @@ function Dialog({ act, cluster }: { readonly act: ConsoleAction; readonly cluste
         </div>
       </form>
     </dialog>
+  );
+}
+
+function Effects({ plan, cluster }: { readonly plan: ActionPlan; readonly cluster: ClusterDocument }) {
+  return (
+    <>
+      <h3>What will happen</h3>
+      <ul class="points">
+        {plan.effects.map((effect) => (
+          <li key={effect}>{effect}</li>
+        ))}
+      </ul>
+      {plan.price !== undefined && <Impact cluster={cluster} query={plan.price} />}
+    </>
+  );
+}
+
+function Refusal({ title, text, hint }: Readonly<Record<"title" | "text" | "hint", string>>) {
+  return (
+    <Note tone="bad">
+      <p>
+        <strong>{title}</strong> {text}
+      </p>
+      <p>
+        <TextWithCommands text={hint} />
+      </p>
+    </Note>
   );
 }
 
@@ -165,16 +195,7 @@ function OutcomeNote({ outcome }: { readonly outcome: WriteOutcome | null }) {
     case "said":
       return <Note tone="plain">{outcome.text}</Note>;
     case "refused":
-      return (
-        <Note tone="bad">
-          <p>
-            <strong>Refused.</strong> {outcome.text}
-          </p>
-          <p>
-            <TextWithCommands text={outcome.hint} />
-          </p>
-        </Note>
-      );
+      return <Refusal title="Refused." text={outcome.text} hint={outcome.hint} />;
     case "unknown":
       return (
         <Note tone="unknown">
@@ -187,21 +208,28 @@ function OutcomeNote({ outcome }: { readonly outcome: WriteOutcome | null }) {
   }
 }
 
+const OPERATION_STATE_SENTENCES = {
+  Running: "The operation continues even if you close this dialog.",
+  Paused: "Paused. No further member is restarted until the operation is resumed.",
+  Cancelling: "Cancelling. The current step has not ended yet.",
+  Cancelled: "Cancelled.",
+  Failed: "The operation has failed.",
+} as const;
+
+function describeOperationState(operation: OperationDocument): string {
+  const { label } = operationStateOf(operation);
+  return label === "Succeeded" ? resultOfOperation(operation) : OPERATION_STATE_SENTENCES[label];
+}
+
 function OperationStatus({ id }: { readonly id: string }) {
   const read = usePolledRoute("GET /v1/operations/:id", { params: { id } }, { everyMs: 700 });
   return (
     <WhenLoaded read={read}>
       {(operation) => (
         <>
-          <Note tone={OPERATION_TONES[operation.status]}>
+          <Note tone={operationStateOf(operation).tone}>
             <p>
-              <strong>
-                {operation.status === "succeeded"
-                  ? resultOfOperation(operation)
-                  : operation.status === "failed"
-                    ? "The operation has failed."
-                    : "The operation continues even if you close this dialog."}
-              </strong>
+              <strong>{describeOperationState(operation)}</strong>
             </p>
             {operation.status === "running" && <OperationProgress operation={operation} />}
           </Note>

@@ -30,6 +30,8 @@ export type WriteRequest = {
   [R in ConsoleWriteRoute]: { readonly route: R; readonly parts: RequestInputs<Contracts[R]> };
 }[ConsoleWriteRoute];
 
+const DRY_RUN = { dryRun: true } as const;
+
 export type ImpactQuery = NonNullable<RequestInputs<Contracts["GET /v1/price"]>["query"]>;
 
 export interface ActionPlan {
@@ -48,6 +50,8 @@ export interface ActionPlan {
   /** The arguments of `guacamole` that send the same request. */
   readonly commandArguments: readonly string[];
   readonly write: WriteRequest;
+  /** The request with which the dialog asks the member whether it would refuse the action. It changes nothing. */
+  readonly dryRun?: WriteRequest;
 }
 
 /** Returns why all action buttons are disabled now, or null if they are enabled. */
@@ -209,6 +213,8 @@ function planRestart(cluster: ClusterDocument, onlyIfPending: boolean): ActionPl
   );
   const primary = restarted.find(({ role }) => role === "primary")?.name;
   const names = formatList(restarted.map(({ name }) => name)) || "no member";
+  const route = "POST /v1/restart";
+  const parts = { body: { strategy: "auto", onlyIfPending: onlyIfPending || undefined } } as const;
   return {
     title: "Rolling restart",
     verb: "Restart",
@@ -221,21 +227,10 @@ function planRestart(cluster: ClusterDocument, onlyIfPending: boolean): ActionPl
           ]),
     ],
     price: { change: "restart", onlyIfPending: onlyIfPending || undefined },
-    objection:
-      restarted.length === 0
-        ? "No restart is pending."
-        : (whyUnreachable(
-            cluster,
-            restarted.map(({ name }) => name),
-          ) ??
-          restarted
-            .map(({ name }) => (name === primary ? undefined : whyMemberIsNeeded(cluster, name)))
-            .find(Boolean)),
+    objection: restarted.length === 0 ? "No restart is pending." : undefined,
     commandArguments: ["restart", ...(onlyIfPending ? ["--pending-only"] : [])],
-    write: {
-      route: "POST /v1/restart",
-      parts: { body: { strategy: "auto", onlyIfPending: onlyIfPending || undefined } },
-    },
+    write: { route, parts },
+    dryRun: { route, parts: { ...parts, query: DRY_RUN } },
   };
 }
 
@@ -245,6 +240,8 @@ function planRestart(cluster: ClusterDocument, onlyIfPending: boolean): ActionPl
  */
 function planMemberRestart(cluster: ClusterDocument, name: string): ActionPlan {
   const ifRole = cluster.reign?.primary === name ? "primary" : "standby";
+  const route = "POST /v1/members/:name/restart";
+  const parts = { params: { name }, body: { ifRole } } as const;
   return {
     title: `Restart PostgreSQL on ${name}`,
     verb: `Restart ${name}`,
@@ -254,17 +251,17 @@ function planMemberRestart(cluster: ClusterDocument, name: string): ActionPlan {
         : `${name} shuts down and comes back as a standby.`,
     ],
     price: { change: "restart", members: name, strategy: "in-place" },
-    objection:
-      whyUnreachable(cluster, [name]) ??
-      (ifRole === "primary" ? undefined : whyMemberIsNeeded(cluster, name)),
     commandArguments: ["member", "restart", name, "--if-role", ifRole],
-    write: { route: "POST /v1/members/:name/restart", parts: { params: { name }, body: { ifRole } } },
+    write: { route, parts },
+    dryRun: { route, parts: { ...parts, query: DRY_RUN } },
   };
 }
 
 function planMaintenance(cluster: ClusterDocument, name: string, reason: string): ActionPlan {
   const isPrimary = cluster.reign?.primary === name;
   const ifRole = isPrimary ? "primary" : "standby";
+  const route = "POST /v1/members/:name/stop";
+  const body = { isHostAway: true, ifRole } as const;
   return {
     title: `Take ${name} out of service`,
     verb: "Begin maintenance",
@@ -273,7 +270,6 @@ function planMaintenance(cluster: ClusterDocument, name: string, reason: string)
       `PostgreSQL on ${name} stops once no commit relies on it. It stays stopped, also across reboots, until the maintenance is ended.`,
     ],
     price: { change: "stop", members: name },
-    objection: whyMemberIsNeeded(cluster, name),
     commandArguments: [
       "maintenance",
       "on",
@@ -282,37 +278,7 @@ function planMaintenance(cluster: ClusterDocument, name: string, reason: string)
       ifRole,
       ...(reason === "" ? [] : ["--reason", reason]),
     ],
-    write: {
-      route: "POST /v1/members/:name/stop",
-      parts: { params: { name }, body: { isHostAway: true, ifRole, reason: reason || undefined } },
-    },
+    write: { route, parts: { params: { name }, body: { ...body, reason: reason || undefined } } },
+    dryRun: { route, parts: { params: { name }, body, query: DRY_RUN } },
   };
-}
-
-function whyUnreachable({ members }: ClusterDocument, names: readonly string[]): string | undefined {
-  const unreachableMember = members.find(
-    ({ name, state }) => names.includes(name) && ["unreachable", "unknown"].includes(state),
-  );
-  return unreachableMember === undefined ? undefined : `${unreachableMember.name} does not answer.`;
-}
-
-/**
- * Returns why the cluster cannot do without this member now, or undefined if it can. The API would refuse the
- * request in these cases too.
- */
-function whyMemberIsNeeded(cluster: ClusterDocument, name: string): string | undefined {
-  const { reign, durability, members } = cluster;
-  const isPrimary = reign?.primary === name;
-  if (isPrimary && switchoverCandidatesOf(cluster).length === 0) return "No standby can take over now.";
-  if (reign === null || durability.mode === "async" || durability.onQuorumLoss === "degrade")
-    return undefined;
-  // A standby that may not become the primary is in reserve, and becomes synchronous when it is needed.
-  const streamingSyncStandbys = members.filter(
-    ({ isInCohort, state, tags }) =>
-      (isInCohort || (tags.isNoFailover && !tags.isNoSync)) && state === "streaming",
-  );
-  const reducesSyncStandbys = isPrimary || streamingSyncStandbys.some((each) => each.name === name);
-  return reducesSyncStandbys && streamingSyncStandbys.length <= reign.cohort.k
-    ? `Without ${name} too few standbys are left, and commits would wait.`
-    : undefined;
 }

@@ -30,3 +30,18 @@ export function clusterFingerprintOf({
     predictions,
   ]);
 }
+
+/**
+ * Returns a string that changes when the remedy for an outage may change. It leaves out how a standby streams,
+ * because one without a primary changes its state at each attempt to connect.
+ */
+export function outageFingerprintOf({ members, reign, pauses, raft, decision }: ClusterDocument): string {
+  const absent = members.filter(({ state }) => ["unreachable", "unknown", "stopped"].includes(state));
+  return JSON.stringify([
+    absent.map(({ name, state }) => [name, state]),
+    reign,
+    pauses,
+    raft.leader,
+    decision?.reason,
+  ]);
+}

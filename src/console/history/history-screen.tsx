@@ -2,21 +2,23 @@ import { useSignal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import type { FailoverDocument } from "../../api/failover/failover-documents.ts";
 import {
+  describeDowntime,
   elapsedMsAtPhaseEnd,
   kindsOfLoss,
-  renderDowntime,
   renderOtherLosses,
+  titleOfChange,
 } from "../../api/failover/failover-steps.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { usePolledRoute } from "../client/use-read.ts";
 import { Card, WhenLoaded } from "../parts/blocks.tsx";
 import { Command } from "../parts/command.tsx";
-import { clauseToSentence, type Tone } from "../parts/format-text.ts";
+import type { Tone } from "../parts/format-text.ts";
 import { Icon, type IconName } from "../parts/icon.tsx";
 import { AbsoluteTime, dayOf } from "../parts/time.tsx";
 import { FailoverView } from "./failover-view.tsx";
 import { type HistoryEntry, mergeHistory } from "./merge-history.ts";
-import { OPERATION_TONES, OperationLog, OperationProgress, titleOf } from "./operation-view.tsx";
+import { operationStateOf } from "./operation-state.ts";
+import { OperationLog, OperationProgress, titleOf } from "./operation-view.tsx";
 import { SpecDifference } from "./spec-difference.tsx";
 
 const FILTERS = [
@@ -103,7 +105,7 @@ interface EntryDescription {
 function EntryView({ entry }: { readonly entry: HistoryEntry }) {
   const { tone, icon, title, summary, details } = describeEntry(entry);
   // A running operation is expanded initially. After that, only the user expands or collapses the entry.
-  const isOpen = useSignal(tone === "busy");
+  const isOpen = useSignal(entry.kind === "operation" && entry.operation.status === "running");
   return (
     <li>
       <details open={isOpen.value} onToggle={({ currentTarget }) => (isOpen.value = currentTarget.open)}>
@@ -139,10 +141,10 @@ function describeEntry(entry: HistoryEntry): EntryDescription {
     case "operation": {
       const { operation } = entry;
       const { status, by, byName = by, log } = operation;
-      const tone = OPERATION_TONES[status];
+      const { tone, label } = operationStateOf(operation);
       const summary = (
         <>
-          {clauseToSentence(status)} By <bdi>{byName}</bdi>
+          {label}. Started by <bdi>{byName}</bdi>
           {log.length > 0 && `: ${log.at(status === "failed" ? -1 : 0)?.message}`}
         </>
       );
@@ -176,9 +178,8 @@ function describeEntry(entry: HistoryEntry): EntryDescription {
 }
 
 function describeFailoverEntry(failover: FailoverDocument): Omit<EntryDescription, "details"> {
-  const { kind, from, to, loss, cancelledLoss, by, byName = by } = failover;
+  const { kind, to, loss, cancelledLoss, by, byName = by } = failover;
   const haveWritesResumed = elapsedMsAtPhaseEnd(failover, "writable") !== null;
-  const name = { automatic: "Failover", manual: "Manual failover", switchover: "Switchover" }[kind];
   const tone =
     loss !== null
       ? "bad"
@@ -187,9 +188,7 @@ function describeFailoverEntry(failover: FailoverDocument): Omit<EntryDescriptio
         : "warn";
   const summary = (
     <>
-      {haveWritesResumed
-        ? `Downtime: ${renderDowntime(failover)}. `
-        : "It is unknown when writes resumed, or whether they did. "}
+      {describeDowntime(failover)}{" "}
       {loss !== null
         ? `Possible loss: ${loss}. `
         : to !== null && cancelledLoss === undefined && "No synchronous commit was lost. "}
@@ -202,5 +201,5 @@ function describeFailoverEntry(failover: FailoverDocument): Omit<EntryDescriptio
       )}
     </>
   );
-  return { tone, icon: tone, title: `${name} from ${from}${to === null ? "" : ` to ${to}`}`, summary };
+  return { tone, icon: tone, title: titleOfChange(failover), summary };
 }

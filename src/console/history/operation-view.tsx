@@ -3,18 +3,11 @@ import { nameOfOperation, renderProgress } from "../../api/history/operation-tex
 import type { OperationDocument } from "../../api/http/operation-document.ts";
 import { ActionButton } from "../acting/action-button.tsx";
 import { ProgressBar, Status } from "../parts/blocks.tsx";
-import type { Tone } from "../parts/format-text.ts";
 import { AbsoluteTime } from "../parts/time.tsx";
 
 interface Props {
   readonly operation: OperationDocument;
 }
-
-export const OPERATION_TONES: Readonly<Record<OperationDocument["status"], Tone>> = {
-  running: "busy",
-  succeeded: "good",
-  failed: "bad",
-};
 
 const RESTART_TONES = { waiting: "plain", restarting: "busy", restarted: "good" } as const;
 /**
@@ -60,7 +53,7 @@ export function OperationProgress({
           )}
         </p>
       ))}
-      {hasControls && (kind === "restart" || kind === "backup") && (
+      {hasControls && !operation.isCancelled && (kind === "restart" || kind === "backup") && (
         <div class="tools">
           {restart !== undefined && (
             <ActionButton

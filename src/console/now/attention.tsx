@@ -1,6 +1,7 @@
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { ActionButton } from "../acting/action-button.tsx";
 import { usePolledRoute } from "../client/use-read.ts";
+import { operationStateOf } from "../history/operation-state.ts";
 import { OperationProgress, titleOf } from "../history/operation-view.tsx";
 import { Note } from "../parts/blocks.tsx";
 import { AbsoluteTime } from "../parts/time.tsx";
@@ -49,10 +50,12 @@ function RunningOperation({ id }: { readonly id: string }) {
     { everyMs: 1_000 },
   );
   if (operation?.status !== "running") return null;
+  const { tone, label } = operationStateOf(operation);
   return (
-    <Note tone="busy">
+    <Note tone={tone}>
       <p>
         <strong>{titleOf(operation)}</strong>
+        {label !== "Running" && `: ${label.toLowerCase()}`}
       </p>
       <OperationProgress operation={operation} hasControls />
     </Note>

@@ -2,11 +2,11 @@ import { useContext, useRef } from "preact/hooks";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { ActionButton, ActionPermission } from "../acting/action-button.tsx";
 import { wallMs } from "../client/clock.ts";
-import { clusterFingerprintOf } from "../client/cluster-fingerprint.ts";
+import { clusterFingerprintOf, outageFingerprintOf } from "../client/cluster-fingerprint.ts";
 import { usePolledRoute } from "../client/use-read.ts";
 import { Card, Status, WhenLoaded } from "../parts/blocks.tsx";
 import { TextWithCommands } from "../parts/command.tsx";
-import { formatCount } from "../parts/format-text.ts";
+import { formatCount, withLocalTimes } from "../parts/format-text.ts";
 import { Icon } from "../parts/icon.tsx";
 import { AbsoluteTime, RelativeTime } from "../parts/time.tsx";
 import { Warnings } from "../parts/warnings.tsx";
@@ -56,7 +56,7 @@ export function OverviewScreen({
       <section class={`verdict ${tone}`} aria-labelledby="verdict">
         <Icon name={tone} />
         <div>
-          <h2 id="verdict">{headline}</h2>
+          <h2 id="verdict">{withLocalTimes(headline)}</h2>
           {since !== null && (
             <p class="since">
               {cluster.isCutOff
@@ -82,11 +82,13 @@ export function OverviewScreen({
         )}
       </section>
       <PausesAndOperations cluster={cluster} />
-      {cluster.reign !== null && <FailureReadinessTiles cluster={cluster} primary={cluster.reign.primary} />}
+      {cluster.reign !== null && (
+        <FailureReadinessTiles cluster={cluster} primary={cluster.reign.primary} isStale={isStale} />
+      )}
       {cluster.recentFailover != null && (
         <Card title="Last failover">
           <p>
-            <RelativeTime at={cluster.recentFailover.at} /> ago: {cluster.recentFailover.text}{" "}
+            <RelativeTime at={cluster.recentFailover.at} /> ago: {withLocalTimes(cluster.recentFailover.text)}{" "}
             <a href="#/history">Details</a>
           </p>
         </Card>
@@ -137,10 +139,11 @@ const ADVICE_AFTER_MS = 5_000;
  */
 function Remedy({ cluster }: { readonly cluster: ClusterDocument }) {
   const { decision } = cluster;
+  // The answer stays until the next one replaces it, so that the remedy does not vanish while it is being read.
   const { value: explanation } = usePolledRoute(
     "GET /v1/explain",
     {},
-    { everyMs: 10_000, version: clusterFingerprintOf(cluster), isPrediction: true },
+    { everyMs: 10_000, version: outageFingerprintOf(cluster) },
   );
   const { at, isExact = false } = cluster.unwritableSince ?? {};
   const isRecentOutage = isExact && wallMs.value - Date.parse(at ?? "") < ADVICE_AFTER_MS;

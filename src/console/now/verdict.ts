@@ -102,7 +102,7 @@ export function writeAvailabilityOf(cluster: ClusterDocument, isStale: boolean):
       return {
         tone: "warn",
         headline,
-        reason: `${reason} ${member} cannot reach a Raft leader, so no failover is possible.`,
+        reason: `${reason} ${member} cannot reach a Raft leader.`,
         since,
       };
     const isAtRisk = cluster.pauses.length > 0 || members.some((each) => toneOf(each) !== "good");

@@ -171,8 +171,11 @@ function ParameterValues({ parameter: { members, overrides } }: { readonly param
             )}
             {variants.length > 1 && <span class="quiet"> on {formatList(names)}</span>}{" "}
             {pendingRestart && <Status tone="warn">{desired ?? "another value"} after a restart</Status>}
-            {variant.source === "guacamole" && desired !== null && (
-              <span class="quiet">guacamole uses the configured {desired} itself</span>
+            {variant.source === "guacamole" && desired !== null && !pendingRestart && !isDrifting && (
+              <span class="quiet">
+                in PostgreSQL, as guacamole sets it. The configured value is <code>{desired}</code>, which
+                guacamole uses itself.
+              </span>
             )}
             {isDrifting && <Status tone="warn">not the configured {desired}</Status>}
           </p>

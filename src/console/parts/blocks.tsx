@@ -103,7 +103,7 @@ export function WhenLoaded<Value>({
   return (
     <>
       {isOutdated && (
-        <div class="overdue">
+        <div class={value === null ? undefined : "overdue"}>
           <Note tone="unknown">
             {failure?.text ?? "The member has not answered yet."}
             {asked !== null && (

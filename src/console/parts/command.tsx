@@ -1,6 +1,6 @@
 /** Components that show command lines with a button to copy them. */
 import { useSignal } from "@preact/signals";
-import { splitProseAndCommands } from "./format-text.ts";
+import { splitProseAndCommands, withLocalTimes } from "./format-text.ts";
 import { Icon } from "./icon.tsx";
 
 const FEEDBACK_DURATION_MS = 2_000;
@@ -35,7 +35,7 @@ export function TextWithCommands({ text }: { readonly text: string }) {
   return (
     <>
       {splitProseAndCommands(text).map((part, at) =>
-        at % 2 === 0 ? part : <Command key={part} text={part} />,
+        at % 2 === 0 ? withLocalTimes(part) : <Command key={part} text={part} />,
       )}
     </>
   );

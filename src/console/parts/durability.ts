@@ -39,6 +39,8 @@ export function formatAwaitedStandbys({
   readonly standbys: readonly string[];
 }): string {
   if (k === 0) return "no standby";
+  if (standbys.length < k)
+    return `${formatCount(k, "synchronous standby")}, but there is ${standbys.length === 0 ? "none" : `only ${formatList(standbys)}`}`;
   if (k === standbys.length) return formatList(standbys);
   return k === 1 ? formatList(standbys, "disjunction") : `${k} of ${formatList(standbys)}`;
 }

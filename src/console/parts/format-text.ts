@@ -1,4 +1,5 @@
 /** Formats durations, counts, lists and sentences for the console. */
+import { toLocalTime } from "../../api/http/instant.ts";
 
 /** The category of a state, which selects its colour and icon. */
 export type Tone = "good" | "warn" | "bad" | "busy" | "unknown" | "plain";
@@ -56,4 +57,11 @@ const QUOTED_COMMAND = /'((?:guacamole|systemctl|journalctl|pg_ctl) (?:[^'"]|"(?
 /** Splits a text into prose and commands, which alternate. The first element is prose. */
 export function splitProseAndCommands(advice: string): readonly string[] {
   return advice.split(QUOTED_COMMAND);
+}
+
+/** Converts the times in a sentence from the API, which are in UTC, to the browser's zone, like all other times. */
+export function withLocalTimes(text: string): string {
+  return text.replaceAll(/\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ/g, (at) =>
+    Number.isNaN(Date.parse(at)) ? at : toLocalTime(Date.parse(at)),
+  );
 }

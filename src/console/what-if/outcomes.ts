@@ -1,28 +1,33 @@
-/** Turns an answer of `GET /v1/explain`, which predicts the effect of losing members, into text. */
+/** Turns the member's prediction of the effect of losing members into text. */
 import type { ExplanationDocument } from "../../api/failover/failover-documents.ts";
+import type { PredictionDocument } from "../../api/failover/prediction-document.ts";
 import type { ImpactDocument } from "../../api/http/impact-document.ts";
 import { describeKnownLosses, describeUnknownLosses } from "../../cluster/failover/impact.ts";
 import { formatAwaitedStandbys } from "../parts/durability.ts";
 import type { Tone } from "../parts/format-text.ts";
 
+/** What a prediction in the status has in common with an answer of `GET /v1/explain`. */
+type Prediction = Omit<PredictionDocument, "member"> &
+  Partial<Pick<ExplanationDocument, "isMajorityLeft" | "isWritableUnknown">>;
+
 /** Summarizes the predicted outcome of losing members in a few words. */
 export function summarizeOutcome({
   outcome,
+  writes,
   successor,
   loss,
   isMajorityLeft,
-  writableAfterMs,
   isWritableUnknown,
-}: ExplanationDocument): {
+}: Prediction): {
   readonly tone: Tone;
   readonly summary: string;
 } {
+  if (writes === "unknown") return { tone: "unknown", summary: "Unknown" };
   if (isWritableUnknown && (outcome === "goes-on" || outcome === "commits-weaker"))
     return { tone: "unknown", summary: "It is unknown whether writes continue" };
   switch (outcome) {
     case "failover":
-      if (writableAfterMs === null)
-        return { tone: "bad", summary: `${successor} takes over, but commits wait` };
+      if (writes === "blocked") return { tone: "bad", summary: `${successor} takes over, but commits wait` };
       return {
         tone: loss === null ? "good" : "warn",
         summary: `${successor ?? "Another member"} takes over`,
@@ -35,10 +40,10 @@ export function summarizeOutcome({
       return { tone: "bad", summary: "Commits wait" };
     case "held":
       return { tone: "bad", summary: "No failover" };
-    case "unknown":
-      return { tone: "unknown", summary: "Unknown" };
     case "no-primary":
       return { tone: "plain", summary: "There is no primary yet" };
+    default:
+      return { tone: "unknown", summary: "Unknown" };
   }
 }
 

@@ -19,12 +19,6 @@ export function WhatIfScreen({ cluster }: { readonly cluster: ClusterDocument })
   const { members } = cluster;
   const selectedNames = useSignal<readonly string[]>([]);
   const lost = members.map(({ name }) => name).filter((name) => selectedNames.value.includes(name));
-  const query = { lost: lost.length === 0 ? undefined : lost.join() };
-  const read = usePolledRoute(
-    "GET /v1/explain",
-    { query },
-    { everyMs: 30_000, version: clusterFingerprintOf(cluster), isPrediction: true },
-  );
   const zones = [...new Set(members.flatMap(({ tags }) => tags.zone ?? []))].toSorted();
   const toggle = (name: string) => {
     selectedNames.value = lost.includes(name) ? lost.filter((each) => each !== name) : [...lost, name];
@@ -65,25 +59,21 @@ export function WhatIfScreen({ cluster }: { readonly cluster: ClusterDocument })
         </fieldset>
       </Card>
       <div class="stack" aria-live="polite">
-        <WhenLoaded read={read}>
-          {(explained) =>
-            lost.length === 0 ? (
-              <SingleLossTable explained={explained} />
-            ) : (
-              <PredictedOutcome explained={explained} />
-            )
-          }
-        </WhenLoaded>
+        {lost.length === 0 ? (
+          <SingleLossTable cluster={cluster} />
+        ) : (
+          <ChosenLoss cluster={cluster} lost={lost} />
+        )}
       </div>
     </>
   );
 }
 
-function SingleLossTable({ explained }: { readonly explained: ExplanationDocument }) {
+function SingleLossTable({ cluster }: { readonly cluster: ClusterDocument }) {
   return (
     <Card title="If one member is lost">
       <Table
-        rows={explained.ifLost}
+        rows={cluster.ifLost ?? []}
         columns={[
           ["Member", ({ member }) => member],
           ["Then", ({ sentence }) => sentence],
@@ -91,6 +81,21 @@ function SingleLossTable({ explained }: { readonly explained: ExplanationDocumen
       />
     </Card>
   );
+}
+
+function ChosenLoss({
+  cluster,
+  lost,
+}: {
+  readonly cluster: ClusterDocument;
+  readonly lost: readonly string[];
+}) {
+  const read = usePolledRoute(
+    "GET /v1/explain",
+    { query: { lost: lost.join() } },
+    { everyMs: 10_000, version: clusterFingerprintOf(cluster), isPrediction: true },
+  );
+  return <WhenLoaded read={read}>{(explained) => <PredictedOutcome explained={explained} />}</WhenLoaded>;
 }
 
 function PredictedOutcome({ explained }: { readonly explained: ExplanationDocument }) {

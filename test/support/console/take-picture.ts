@@ -25,7 +25,7 @@ try {
       reducedMotion: "reduce",
     });
     await page.goto(await linkOf(life, primary));
-    for (const shown of [wording("outcomes-takes-over"), wording("writes-paused-for"), "free"])
+    for (const shown of [wording("outcomes-takes-over"), "Downtime:", "free"])
       await page.getByText(shown).first().waitFor();
     await page.screenshot({ path: join(ROOT, PICTURE) });
   });

@@ -110,30 +110,15 @@ test("nothing is offered on an old answer, or without a leader", () => {
   );
 });
 
-test("a standby in reserve lets the synchronous one go into maintenance, unless it is never synchronous", () => {
-  const objectionWith = (isNoSync: boolean) => {
-    const members = CLUSTER.members.map((each) =>
-      each.name === "m3"
-        ? {
-            ...each,
-            state: "streaming",
-            isInCohort: false,
-            tags: { ...each.tags, isNoFailover: true, isNoSync },
-          }
-        : each,
-    );
-    return actionPlanOf({ kind: "maintenance", member: "m2", reason: "" }, { ...CLUSTER, members }).objection;
-  };
-  expect(objectionWith(false)).toBeUndefined();
-  expect(objectionWith(true)).toContain(wording("commits-would-wait"));
-});
-
-test.each([
-  [{ kind: "maintenance", member: "m2", reason: "" }, wording("commits-would-wait")],
-  [{ kind: "restart", onlyIfPending: false }, wording("commits-would-wait")],
-  [{ kind: "restart-member", member: "m2" }, wording("commits-would-wait")],
-] as const)("with one standby left, %j is not promised", (act, objection) => {
-  expect(actionPlanOf(act, { ...CLUSTER, members: CLUSTER.members.slice(0, 2) }).objection).toContain(
-    objection,
-  );
-});
+test.each(ACTS.filter(({ kind }) => ["restart", "restart-member", "maintenance"].includes(kind)))(
+  "the member decides whether %j is possible, by a dry run of the same request",
+  (act) => {
+    const { write, dryRun, objection } = actionPlanOf(act, CLUSTER);
+    const { params, body } = write.parts as AnyRequestInputs;
+    expect(objection).toBeUndefined();
+    expect<unknown>(dryRun).toEqual({
+      route: write.route,
+      parts: { params, body: { ...(body as object), reason: undefined }, query: { dryRun: true } },
+    });
+  },
+);

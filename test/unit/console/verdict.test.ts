@@ -1,5 +1,8 @@
 import { expect, test } from "bun:test";
-import { clusterFingerprintOf } from "../../../src/console/client/cluster-fingerprint.ts";
+import {
+  clusterFingerprintOf,
+  outageFingerprintOf,
+} from "../../../src/console/client/cluster-fingerprint.ts";
 import { statusBannerOf } from "../../../src/console/now/verdict.ts";
 import { durabilityOf } from "../../../src/console/parts/durability.ts";
 import { regex, wording } from "../../support/wording/wording.ts";
@@ -125,4 +128,19 @@ test("a prediction is read again when its answer changes, but not when its downt
     clusterFingerprintOf({ ...HEALTHY, ifLost: HEALTHY.ifLost?.map((each) => ({ ...each, ...over })) ?? [] });
   expect(fingerprintWith({ writes: "unknown" })).not.toBe(fingerprintWith({}));
   expect(fingerprintWith({ writableAfterMs: 9_000, sentence: "Later." })).toBe(fingerprintWith({}));
+});
+
+test("the remedy is read again when a member returns, but not at each of a standby's attempts to connect", () => {
+  const fingerprintWith = (state: string) =>
+    outageFingerprintOf({ ...STOPPED, members: [memberWith("m2", { state })] });
+  expect(fingerprintWith("starting")).toBe(fingerprintWith("not-streaming"));
+  expect(fingerprintWith("unreachable")).not.toBe(fingerprintWith("not-streaming"));
+});
+
+test.each([
+  [1, [], "Each commit waits for 1 synchronous standby, but there is none."],
+  [2, ["m2"], "Each commit waits for 2 synchronous standbys, but there is only m2."],
+])("commits that need %d of the standbys %j say what is missing", (k, standbys, long) => {
+  const reign = HEALTHY.reign && { ...HEALTHY.reign, cohort: { ...HEALTHY.reign.cohort, k, standbys } };
+  expect(durabilityOf({ ...HEALTHY, reign }).long).toBe(long);
 });

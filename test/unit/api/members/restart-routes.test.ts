@@ -1,10 +1,14 @@
 import { describe, expect, test } from "bun:test";
 import type { OperationDocument } from "../../../../src/api/http/operation-document.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
+import { defined } from "../../../../src/base/assert.ts";
 import type { Generation } from "../../../../src/base/ids.ts";
 import { ok } from "../../../../src/base/result.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
+import type { Command } from "../../../../src/cluster/command.ts";
+import { closeOperation } from "../../../../src/cluster/history/operations.ts";
 import type { MemberStatus, PostgresStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
+import { operationStateOf } from "../../../../src/console/history/operation-state.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import {
@@ -22,7 +26,9 @@ import {
   observed,
   PRIMARY,
   pollingClock,
+  read,
   reignOf,
+  request,
   STANDBY,
   stateOf,
   statusOf,
@@ -246,4 +252,31 @@ describe("POST /v1/operations/{id}/…", () => {
     expect((await ask(fake, `/operations/${id}/cancel`)).body).toMatchObject({ status: "failed" });
     expect(await codeOf(fake, `/operations/${id}/pause`, {}, ADMIN)).toEqual([409, "stale-operation"]);
   });
+});
+
+test("an operation says whether it was cancelled, since its status is that of a failure", async () => {
+  const fake = living();
+  const { id } = (await ask(fake, "/restart")).body;
+  const paused = (await ask(fake, `/operations/${id}/pause`)).body;
+  expect([paused.isCancelled, operationStateOf(paused).label]).toEqual([undefined, "Paused"]);
+  const cancelled = (await ask(fake, `/operations/${id}/cancel`)).body;
+  expect([cancelled.status, operationStateOf(cancelled).label]).toEqual(["failed", "Cancelled"]);
+});
+
+test.each([
+  ["ann cancelled it", true],
+  ["ann cancelled the restart", true],
+  ["m2 did not come back", undefined],
+])("an operation that has ended with '%s' is cancelled: %p", async (message, isCancelled) => {
+  const fake = living();
+  const { id } = (await ask(fake, "/restart")).body;
+  fake.state = closeOperation(
+    defined(fake.state, "there is a state"),
+    { atMs: 0 } as Command,
+    id,
+    "failed",
+    message,
+  );
+  const shown = await read<OperationDocument>(await request(fake, "GET", `/v1/operations/${id}`));
+  expect<unknown>(shown.isCancelled).toBe(isCancelled);
 });

@@ -119,3 +119,15 @@ test("the list tells a restore from another accepted loss", () => {
   expect(renderFailovers([{ ...accepted, loss: RESTORE_LOSS_TEXT }])).toContain("loss-accepted (restore)");
   expect(renderFailovers([{ ...accepted, loss: "some commits" }])).not.toContain("restore");
 });
+
+test("a downtime whose start nobody saw is unknown, however fast the failover itself was", () => {
+  const unseen = { ...FAILOVER, detectionMs: null, pauseMs: null };
+  expect(renderFailovers([unseen])).toMatch(/postmaster-died +unknown +unknown +none/);
+  expect(renderFailover(unseen)).toContain(
+    "Downtime: unknown, because no member saw when writes stopped. They resumed 90 ms after the decision.",
+  );
+});
+
+test("a primary that has come back in place has restarted", () => {
+  expect(renderFailover({ ...FAILOVER, to: "m1" })).toStartWith("No. 3: Restart of the primary m1\n");
+});

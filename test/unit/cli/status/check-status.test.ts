@@ -91,7 +91,7 @@ test("a failover is mentioned for a day, with the unlogged tables that it emptie
     return (await member.guacamole(["status"])).out.split("\n")[0];
   };
   const line = await firstLine({});
-  expect(line).toStartWith(wording("recent-failover-from", "m3"));
+  expect(line).toStartWith(wording("history-primary-from", "Failover", "m3"));
   expect(line).toContain(wording("it-emptied-unlogged-tables", "shop.public.carts"));
   const yesterday = member.fake.ports.clock.wallMs() - 25 * 3_600_000;
   expect(await firstLine({ atMs: yesterday })).toStartWith("cluster orders");
