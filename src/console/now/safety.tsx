@@ -4,6 +4,7 @@ import { JobTile } from "../backup/job-tile.tsx";
 import { usePolledRoute } from "../client/use-read.ts";
 import { Status, Tile } from "../parts/blocks.tsx";
 import { durabilityOf } from "../parts/durability.ts";
+import { clauseToSentence } from "../parts/format-text.ts";
 import { RelativeTime } from "../parts/time.tsx";
 import { summarizeOutcome } from "../what-if/outcomes.ts";
 
@@ -36,10 +37,14 @@ function PrimaryLossTile({ cluster, primary, isStale }: Props) {
   if (prediction === undefined || isStale)
     return <Tile label={label} value={<Status tone="unknown">Unknown</Status>} />;
   const { tone, summary } = summarizeOutcome(prediction);
-  const [firstSentence] = prediction.sentence.split(/(?<=\.) /, 1);
+  const [firstSentence = ""] = prediction.sentence.split(/(?<=\.) /, 1);
+  const details = clauseToSentence(
+    firstSentence.replace(`${summary}; `, ""),
+    cluster.members.map(({ name }) => name),
+  );
   return (
     <Tile label={label} value={<Status tone={tone}>{summary}</Status>}>
-      {firstSentence}
+      {details}
     </Tile>
   );
 }
