@@ -37,10 +37,13 @@ export class SchemaComponents {
     return Object.fromEntries([...this.#byTitle].toSorted(([a], [b]) => (a < b ? -1 : 1)));
   }
 
-  #translateKeywords({ examples, patternProperties, ...otherKeywords }: Schema): Schema {
+  #translateKeywords({ examples, patternProperties, required = [], ...otherKeywords }: Schema): Schema {
     const { items, properties } = otherKeywords;
     const values = Object.values(patternProperties ?? {})[0] ?? otherKeywords.additionalProperties;
+    // A field without a type may be null, but cannot be marked so. A client would reject null if it were required.
+    const typed = required.filter((name) => withoutUnion(properties?.[name] ?? {}).type !== undefined);
     return {
+      ...(typed.length > 0 && { required: typed }),
       // Copying the entries drops TypeBox's symbol keys.
       ...withPortableType(Object.fromEntries(Object.entries(otherKeywords))),
       ...(examples && { example: examples[0] }),

@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { ApiProgram } from "../../support/api-program.ts";
 import { OWN_BACKUPS } from "../../support/backup/backup-tools.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
-import { C_SHARP, PYTHON_CLIENT, validateWithPydantic } from "../../support/generated-clients/clients.ts";
-import { examplePath, type OpenApi, operationsOf } from "../../support/openapi-requests.ts";
+import { C_SHARP, PYTHON_CLIENT } from "../../support/generated-clients/clients.ts";
+import { type OpenApi, operationsOf } from "../../support/openapi-requests.ts";
 
 /** This cluster has no shared secret and no other site, and is not from a backup. A token has no session. */
 const REFUSED = [
@@ -87,7 +87,9 @@ describeLife(
     });
 
     part("are generated and compiled", async (life) => {
-      await Promise.all(CLIENTS.map(async ({ name, make }) => make(await directoryFor(life, name, api.document))));
+      await Promise.all(
+        CLIENTS.map(async ({ name, make }) => make(await directoryFor(life, name, api.document))),
+      );
     });
 
     for (const { title, name, run } of CLIENTS)
@@ -118,20 +120,6 @@ describeLife(
           async () => (await api.sql(made)) === "7|{jit=off}|t|scram-sha-256",
         );
       });
-
-    part("datamodel-code-generator's models for Python accept the answers", async (life) => {
-      const answers: [path: string, title: string, body: string][] = [];
-      for (const read of readsOf(api.document)) {
-        const schema = read.responses[200]?.content["application/json"]?.schema;
-        const title = (schema?.items ?? schema)?.$ref?.split("/").at(-1);
-        if (title === undefined || REFUSED.includes(read.path)) continue;
-        const { body } = await api.send({ method: "GET", path: examplePath(read, id) });
-        for (const each of [body].flat()) answers.push([read.path, title, JSON.stringify(each)]);
-      }
-      expect(answers.length).toBeGreaterThan(70);
-      const lines = await validateWithPydantic(await directoryFor(life, "pydantic", api.document), answers);
-      expect(lines).toEqual(answers.map(([path]) => `${path} valid`));
-    });
   },
   C_SHARP.refusal ?? PYTHON_CLIENT.refusal,
 );

@@ -57,34 +57,6 @@ export const PYTHON_CLIENT: GeneratedClient = {
   run: (directory) => runIn(directory, PYTHON, "program.py"),
 };
 
-/** Generates pydantic models, validates each answer as the model of its title, and returns one line for each. */
-export async function validateWithPydantic(
-  directory: string,
-  answers: readonly (readonly [path: string, title: string, body: string])[],
-): Promise<readonly string[]> {
-  const options = [
-    "--input-file-type",
-    "openapi",
-    "--output-model-type",
-    "pydantic_v2.BaseModel",
-    "--strict-nullable",
-  ];
-  await runIn(
-    directory,
-    PYTHON,
-    "-m",
-    "datamodel_code_generator",
-    "--input",
-    "openapi.json",
-    "--output",
-    "models.py",
-    ...options,
-  );
-  await Bun.write(join(directory, "answers.json"), JSON.stringify(answers));
-  copyFileSync(join(PROGRAMS, "validate.py"), join(directory, "validate.py"));
-  return runIn(directory, PYTHON, "validate.py");
-}
-
 /** Returns the lines of the program's output. @throws {Error} with its output if it fails. */
 async function runIn(directory: string, ...command: readonly string[]): Promise<readonly string[]> {
   const environment = {

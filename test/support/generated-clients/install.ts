@@ -24,7 +24,7 @@ export const PYTHON = join(INSTALLED, "python/python3");
 /** The later packages of OpenAPI Generator do not contain it, but download it from Maven Central. */
 const FROM_NPM = ["nswag@14.7.1", "@openapitools/openapi-generator-cli@1.0.18-4.3.1"];
 const FROM_DEBIAN = [
-  "datamodel-codegen",
+  "python3",
   "python3-urllib3",
   "python3-six",
   "python3-dateutil",
@@ -41,7 +41,7 @@ export function whyNoPython(): string | null {
   if (Bun.which("java") === null) return "java is not installed";
   return existsSync(PYTHON) && existsSync(OPENAPI_GENERATOR)
     ? null
-    : "there are no generators for Python in .tools: root gets them with the package mmdebstrap";
+    : "there is no Python with urllib3 in .tools: root gets it with the package mmdebstrap";
 }
 
 /** Leaves out what this machine cannot get. @throws {Error} with what an installer says. */

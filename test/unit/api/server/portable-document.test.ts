@@ -61,6 +61,11 @@ describe("the OpenAPI document", () => {
       ({ schema }) =>
         (schema.enum ?? schema["x-extensible-enum"] ?? []).some((each) => !isEnumerable(schema, each)),
     ],
+    [
+      "required field without a type, whose null a client would reject",
+      ({ schema: { required = [], properties = {} } }) =>
+        required.some((name) => (properties[name]?.type ?? properties[name]?.$ref) === undefined),
+    ],
     ["enumeration in an array or a map", ({ path, schema }) => path.endsWith("[]") && "enum" in schema],
     [
       "number that a generator would give 32 bits",
