@@ -23,13 +23,7 @@ export const PYTHON = join(INSTALLED, "python/python3");
 
 /** The later packages of OpenAPI Generator do not contain it, but download it from Maven Central. */
 const FROM_NPM = ["nswag@14.7.1", "@openapitools/openapi-generator-cli@1.0.18-4.3.1"];
-const FROM_DEBIAN = [
-  "python3",
-  "python3-urllib3",
-  "python3-six",
-  "python3-dateutil",
-  "python3-certifi",
-];
+const FROM_DEBIAN = ["python3", "python3-urllib3", "python3-six", "python3-dateutil", "python3-certifi"];
 
 /** Returns why no C# client can be made here, or null if one can. */
 export function whyNoCSharp(): string | null {
