@@ -283,7 +283,11 @@ function explainFirstCommit(
     (id) => responsiveStandbyOf(view, id) !== null,
   );
   const workingIds = [
-    ...new Set(primary === null ? runningIds : workingStandbyIds(view, reign, primary)),
+    ...new Set(
+      primary === null
+        ? runningIds
+        : workingStandbyIds(view, reign, primary, cohort.standbyIds.length < cohort.k),
+    ),
   ].filter((id) => !lostIds.has(id) && !hasStuckReplay(id));
   // A standby that receives no WAL falls behind with the next commit, so one of the working ones is promoted.
   // Even `degrade` does not lower k of a first rule while the rule's standbys run (`replaceUnsettledRule`).

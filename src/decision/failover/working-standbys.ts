@@ -27,16 +27,21 @@ export function acknowledgingIds(
 /**
  * Returns the standbys that a leader could make synchronous, for this primary or the next. A server that merely
  * runs is not among them: whatever keeps WAL from it now may keep the next primary's WAL from it too.
+ *
+ * @param mayAnyJoin is true for a first rule that names too few standbys. The leader then ignores the tag `no-sync`.
  */
 export function workingStandbyIds(
   view: ClusterView,
   reign: EpochState,
   primary: PrimaryStatus,
+  mayAnyJoin = false,
 ): readonly MemberId[] {
   return dataMembers(view.state)
     .filter(
       (member) =>
-        member.id !== reign.primaryId && shouldRun(member) && !isNeverSynchronous(view.state, member),
+        member.id !== reign.primaryId &&
+        shouldRun(member) &&
+        (mayAnyJoin || !isNeverSynchronous(view.state, member)),
     )
     .filter((member) => isReceivingWal(view, reign, primary, member))
     .map(({ id }) => id)

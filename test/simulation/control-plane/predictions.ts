@@ -148,10 +148,11 @@ function liveUntil(seed: number, moment: Moment): Simulation {
   return simulation;
 }
 
-/** The model delays heartbeats by up to a second now and then, and a member that is not heard is rightly doubted. */
+/** The model delays heartbeats by up to a second now and then, so a member may doubt another, or lack the newest rule. */
 function areAllHeard(world: World): boolean {
   const running = world.hosts.filter(isAlive);
   return running.every((host) => {
+    if (host.known < world.end) return false;
     const { observations } = host.process.consensus;
     return running.every(({ id }) => world.hostMs(host) - (observations.get(id)?.heardAtMs ?? 0) < HEARD_MS);
   });
