@@ -1,4 +1,5 @@
 /** Describes which roles a change of the spec would lock out of the poolers, before the change is made. */
+
 import { isSameJson } from "../../base/json-hash.ts";
 import type { Change } from "../../cluster/command.ts";
 import { DESCRIBE_POOLER } from "../../cluster/pooler/calls.ts";
@@ -19,6 +20,7 @@ import {
   type RoleSpec,
   roleSpecOf,
 } from "../../cluster/roles/declared.ts";
+import { impliedConnectOf } from "../../cluster/roles/implied-connect.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snapshot.ts";
 import { findLockouts, type Lockout } from "../../decision/pooler/lockouts.ts";
@@ -103,10 +105,13 @@ function mayAffectLogin(before: RoleSpec | null, after: Omit<RoleSpec, "since"> 
 
 /** Returns the part of a database's declaration that decides who has `CONNECT`. */
 function grantsOf(database: Omit<DatabaseSpec, "since"> | null): Pick<DatabaseSpec, "owner" | "privileges"> {
-  const { owner, privileges: listed, impliedConnect } = database ?? {};
-  const implied =
-    impliedConnect && Object.fromEntries(impliedConnect.map((role) => [role, ["connect" as const]]));
-  const privileges = implied === undefined ? listed : { ...implied, ...listed };
+  const { owner, privileges: listed } = database ?? {};
+  const { admitted, withdrawn } = impliedConnectOf(database ?? {});
+  const implied = [
+    ...admitted.map((role) => [role, ["connect"]] as const),
+    ...withdrawn.filter((role) => role !== owner).map((role) => [role, []] as const),
+  ];
+  const privileges = implied.length === 0 ? listed : { ...Object.fromEntries(implied), ...listed };
   return { ...(owner === undefined ? {} : { owner }), ...(privileges === undefined ? {} : { privileges }) };
 }
 

@@ -235,7 +235,13 @@ export type DatabaseStatement =
     }
   | { readonly kind: "finish-database"; readonly database: string; readonly admitted?: readonly string[] }
   | { readonly kind: "drop-database"; readonly database: string }
-  | { readonly kind: "own-database"; readonly database: string; readonly owner: string }
+  | {
+      readonly kind: "own-database";
+      readonly database: string;
+      readonly owner: string;
+      /** This role keeps `CONNECT` if it has objects or privileges in the database. */
+      readonly formerOwner?: string;
+    }
   | { readonly kind: "limit-database"; readonly database: string; readonly connectionLimit: number }
   | {
       readonly kind: "set-database";

@@ -7,34 +7,58 @@ import { CREATABLE_KINDS, OBJECT_KINDS } from "./grants.ts";
 
 type DatabaseFields = Omit<DatabaseSpec, "since">;
 
+/** What a declaration says about one role and one object inside the database. */
 interface InnerGrant {
   readonly role: string;
-  /** Identifies the role, the object and the privilege. */
-  readonly key: string;
+  /** One key for each privilege, which also identifies the role and the object. A revocation has none. */
+  readonly keys: readonly string[];
 }
+
+/** Below this level, `impliedConnect` cannot be stored. So new databases stay open, or a grant would admit nobody. */
+export const CLOSED_DATABASES_LEVEL = 11;
 
 /**
  * Returns the declaration with its field `impliedConnect`.
  * @param before the declaration that it replaces.
- * @param featureLevel below 11, the field cannot be stored.
  */
 export function withImpliedConnect(
   before: DatabaseFields | null,
   { impliedConnect: _, ...after }: DatabaseFields,
   featureLevel: number,
 ): DatabaseFields {
-  const formerKeys = new Set(innerGrantsOf(before ?? {}).map(({ key }) => key));
+  const formerKeys = new Set(innerGrantsOf(before ?? {}).flatMap(({ keys }) => keys));
   const formerRoles = new Set(before?.impliedConnect);
   const roles = unlistedRolesOf(
     after,
-    innerGrantsOf(after).filter(({ role, key }) => formerRoles.has(role) || !formerKeys.has(key)),
+    innerGrantsOf(after).filter(
+      ({ role, keys }) => formerRoles.has(role) || keys.some((key) => !formerKeys.has(key)),
+    ),
   );
-  return roles.length === 0 || featureLevel < 11 ? after : { ...after, impliedConnect: roles };
+  return roles.length === 0 || featureLevel < CLOSED_DATABASES_LEVEL
+    ? after
+    : { ...after, impliedConnect: roles };
 }
 
 /** Returns the roles whose grants imply `CONNECT` on a database that is created now, where every grant is new. */
 export function impliedAtCreation(spec: DatabaseFields): readonly string[] {
-  return unlistedRolesOf(spec, innerGrantsOf(spec));
+  return unlistedRolesOf(
+    spec,
+    innerGrantsOf(spec).filter(({ keys }) => keys.length > 0),
+  );
+}
+
+/**
+ * Returns the roles that get `CONNECT` because of their grants, and those that lose it again because all these
+ * grants are revoked.
+ */
+export function impliedConnectOf(
+  spec: DatabaseFields,
+): Readonly<Record<"admitted" | "withdrawn", readonly string[]>> {
+  const granted = new Set(spec.impliedConnect === undefined ? [] : impliedAtCreation(spec));
+  const { admitted = [], withdrawn = [] } = Object.groupBy(spec.impliedConnect ?? [], (role) =>
+    granted.has(role) ? "admitted" : "withdrawn",
+  );
+  return { admitted, withdrawn };
 }
 
 function unlistedRolesOf({ privileges = {} }: DatabaseFields, grants: readonly InnerGrant[]): string[] {
@@ -65,7 +89,8 @@ function grantsOn(
   object: readonly (string | null)[],
   grants: Readonly<Record<string, readonly string[]>> = {},
 ): readonly InnerGrant[] {
-  return Object.entries(grants).flatMap(([role, privileges]) =>
-    privileges.map((privilege) => ({ role, key: JSON.stringify([object, role, privilege]) })),
-  );
+  return Object.entries(grants).map(([role, privileges]) => ({
+    role,
+    keys: privileges.map((privilege) => JSON.stringify([object, role, privilege])),
+  }));
 }

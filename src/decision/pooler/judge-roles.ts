@@ -110,7 +110,7 @@ function databasesWithoutConnect(name: string, observed: ObservedCatalog, used: 
 
 /**
  * Returns the databases with the changes of owners and privileges applied. A new owner takes over the
- * privileges of the former owner.
+ * privileges of the former owner, who is expected to keep `CONNECT` unless `public` is listed.
  */
 function databasesAfterGrants(
   currentDatabases: ObservedCatalog["databases"],
@@ -123,7 +123,7 @@ function databasesAfterGrants(
     const { owner = database.owner } = spec;
     const privileges = new Map(database.privileges);
     const ownerPrivileges = [database.owner, owner].flatMap((role) => [...(privileges.get(role) ?? [])]);
-    privileges.delete(database.owner);
+    privileges.set(database.owner, new Set(spec.privileges?.[PUBLIC_ROLE] === undefined ? ["connect"] : []));
     privileges.set(owner, new Set(ownerPrivileges));
     for (const [role, wantedPrivileges] of Object.entries(spec.privileges ?? {}))
       privileges.set(role, new Set(wantedPrivileges));

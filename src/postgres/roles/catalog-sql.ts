@@ -81,8 +81,13 @@ function renderDatabase(statement: DatabaseStatement): string {
       ].join(";\n");
     case "drop-database":
       return `DROP DATABASE ${database}`;
-    case "own-database":
-      return `ALTER DATABASE ${database} OWNER TO ${quoteSqlIdentifier(statement.owner)}`;
+    case "own-database": {
+      const { owner, formerOwner } = statement;
+      return [
+        `ALTER DATABASE ${database} OWNER TO ${quoteSqlIdentifier(owner)}`,
+        ...(formerOwner === undefined ? [] : [renderConnectIfUsed(statement.database, formerOwner)]),
+      ].join(";\n");
+    }
     case "limit-database":
       return `ALTER DATABASE ${database} CONNECTION LIMIT ${statement.connectionLimit}`;
     case "set-database":
@@ -94,6 +99,16 @@ function renderDatabase(statement: DatabaseStatement): string {
     default:
       return unreachable(statement);
   }
+}
+
+function renderConnectIfUsed(database: string, role: string): string {
+  const body = `BEGIN
+    IF EXISTS (SELECT FROM pg_shdepend JOIN pg_database ON pg_database.oid = dbid JOIN pg_roles ON pg_roles.oid = refobjid
+      WHERE refclassid = 'pg_authid'::regclass AND datname = ${quoteSqlLiteral(database)} AND rolname = ${quoteSqlLiteral(role)})
+    THEN GRANT CONNECT ON DATABASE ${quoteSqlIdentifier(database)} TO ${quoteSqlIdentifier(role)};
+    END IF;
+  END`;
+  return `DO ${quoteSqlLiteral(body)}`;
 }
 
 function renderInDatabase(statement: InDatabaseStatement): string {

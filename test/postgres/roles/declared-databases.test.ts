@@ -103,6 +103,50 @@ describePrimary((primary) => {
     await converge({ half: { isAbsent: true } });
   });
 
+  const implied = (sales: readonly "usage"[]) => ({
+    impliedConnect: ["sales"],
+    schemas: { public: { privileges: { sales } } },
+  });
+
+  test("leaves a new database open until the upgrade is finished, because no grant could admit a role", async () => {
+    const declared = { revision: 1, databases: { early: { since: 1 } } };
+    const { steps } = planCatalog(declared, await primary.catalog.read(), [], [], 10);
+    expect(await primary.catalog.run(steps.map(({ statement }) => statement))).toEqual([null]);
+    expect(entrants("early")).toBe("app public sales");
+    await converge({ early: { isAbsent: true } });
+  });
+
+  test("takes CONNECT away with the last grant, but never from the owner", async () => {
+    await converge({
+      lent: { owner: "app", ...implied(["usage"]) },
+      own: { owner: "sales", ...implied([]) },
+    });
+    expect(entrants("lent")).toBe("app sales");
+    await converge({ lent: { owner: "app", ...implied([]) } });
+    expect([entrants("lent"), entrants("own")]).toEqual(["app", "sales"]);
+    await converge({ lent: { isAbsent: true }, own: { isAbsent: true } });
+  });
+
+  test("lets a former owner in only if it has objects there", async () => {
+    const [used, unused] = [`u's"ed$$`, "unused"];
+    await converge({ [used]: { owner: "app" }, [unused]: { owner: "app" } });
+    primary.sqlIn(used, "CREATE TABLE notes (); ALTER TABLE notes OWNER TO app");
+    await converge({ [used]: { owner: "sales" }, [unused]: { owner: "sales" } });
+    expect([entrants(used.replace("'", "''")), entrants(unused)]).toEqual(["app sales", "sales"]);
+    await converge({ [used]: { isAbsent: true }, [unused]: { isAbsent: true } });
+  });
+
+  test("counts a login that needs SET ROLE among the users of an open database", async () => {
+    primary.server.sql(
+      "CREATE ROLE apart LOGIN NOINHERIT IN ROLE sales; CREATE ROLE heir LOGIN IN ROLE sales",
+    );
+    primary.server.sql("CREATE DATABASE shared OWNER sales");
+    const open = (await primary.catalog.openDatabases(true)).find(({ name }) => name === "shared");
+    expect(open?.privileges.map(({ role }) => role)).toEqual(["public", "apart"]);
+    primary.server.sql("DROP ROLE apart, heir");
+    await converge({ shared: { isAbsent: true } });
+  });
+
   test("finds the open databases with the roles that use them, and admits implied roles once one is closed", async () => {
     primary.server.sql("CREATE DATABASE legacy");
     primary.server.sql("GRANT CREATE ON DATABASE legacy TO app");
@@ -114,8 +158,9 @@ describePrimary((primary) => {
       { role: "app", has: ["create"] },
     ];
     expect(await open()).toEqual([{ name: "legacy", privileges }]);
-    expect((await planned({ legacy: { impliedConnect: ["sales"] } })).steps).toEqual([]);
-    await converge({ legacy: { impliedConnect: ["sales"], privileges: { public: ["temporary"] } } });
+    const { steps } = await planned({ legacy: implied(["usage"]) });
+    expect(steps.map(({ statement }) => statement.kind)).toEqual(["grant-schema"]);
+    await converge({ legacy: { ...implied(["usage"]), privileges: { public: ["temporary"] } } });
     expect([entrants("legacy"), await open()]).toEqual(["sales", []]);
     await converge({ legacy: { isAbsent: true } });
   });

@@ -34,6 +34,8 @@ describe("a grant inside a database", () => {
     await apply(fake, withGrants({ ...more, old: ["usage", "create"] }, { privileges: { listed: [] } }));
     expect(impliedIn(fake)).toEqual(["ann", "old"]);
     await apply(fake, withGrants({ ann: [] }));
+    expect(impliedIn(fake)).toEqual(["ann"]);
+    await apply(fake, withGrants({}));
     expect(impliedIn(fake)).toBeUndefined();
   });
 
