@@ -29,7 +29,7 @@ export function describeDowntime({ pauseMs, phases }: FailoverDocument): string 
   const writable = phases.find(({ phase }) => phase === "writable");
   return writable === undefined
     ? "It is unknown when writes resumed, or whether they did."
-    : `Downtime: unknown, because no member saw when writes stopped. They resumed ${renderMs(writable.afterMs)} after the decision.`;
+    : `Downtime: unknown, because its start was not recorded. Writes resumed ${renderMs(writable.afterMs)} after the decision.`;
 }
 
 /**

@@ -88,8 +88,8 @@ export function OverviewScreen({
       {cluster.recentFailover != null && (
         <Card title="Last failover">
           <p>
-            <RelativeTime at={cluster.recentFailover.at} /> ago: {withLocalTimes(cluster.recentFailover.text)}{" "}
-            <a href="#/history">Details</a>
+            <RelativeTime at={cluster.recentFailover.at} /> ago:{" "}
+            <TextWithCommands text={cluster.recentFailover.text} /> <a href="#/history">Details</a>
           </p>
         </Card>
       )}

@@ -61,7 +61,7 @@ export function splitProseAndCommands(advice: string): readonly string[] {
 
 /** Converts the times in a sentence from the API, which are in UTC, to the browser's zone, like all other times. */
 export function withLocalTimes(text: string): string {
-  return text.replaceAll(/\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ/g, (at) =>
+  return text.replaceAll(/\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z/g, (at) =>
     Number.isNaN(Date.parse(at)) ? at : toLocalTime(Date.parse(at)),
   );
 }

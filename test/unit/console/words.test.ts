@@ -1,6 +1,11 @@
 import { expect, test } from "bun:test";
+import { toLocalTime } from "../../../src/api/http/instant.ts";
 import { quoteShellArgument } from "../../../src/cluster/replication/slot-advice.ts";
-import { formatTimeSpan, splitProseAndCommands } from "../../../src/console/parts/format-text.ts";
+import {
+  formatTimeSpan,
+  splitProseAndCommands,
+  withLocalTimes,
+} from "../../../src/console/parts/format-text.ts";
 
 test.each([
   [-5, "0 s"],
@@ -18,4 +23,11 @@ test("a command is cut out of advice whole, whatever its arguments hold", () => 
     command,
     ", says why.",
   ]);
+});
+
+test("the times in a sentence are in the browser's zone, and what only looks like a time stays", () => {
+  const local = toLocalTime(Date.UTC(2027, 0, 8, 3));
+  expect(withLocalTimes("at 2027-01-08T03:00:00Z, 2027-01-08T03:00:00.904Z, 2027-13-45T03:00:00Z.")).toBe(
+    `at ${local}, ${local}, 2027-13-45T03:00:00Z.`,
+  );
 });

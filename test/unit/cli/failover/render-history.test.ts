@@ -124,7 +124,7 @@ test("a downtime whose start nobody saw is unknown, however fast the failover it
   const unseen = { ...FAILOVER, detectionMs: null, pauseMs: null };
   expect(renderFailovers([unseen])).toMatch(/postmaster-died +unknown +unknown +none/);
   expect(renderFailover(unseen)).toContain(
-    "Downtime: unknown, because no member saw when writes stopped. They resumed 90 ms after the decision.",
+    "Downtime: unknown, because its start was not recorded. Writes resumed 90 ms after the decision.",
   );
 });
 
