@@ -319,9 +319,11 @@ function replaceUnsettledRule(
   );
   if (added.length > 0) return change({ standbyIds: [...standbyIds, ...added].sort(), k }, "cohort-growing");
   if (remainingStandbyIds.length < k) return change({ standbyIds, k: k - 1 }, "cohort-releasing");
-  // A standby that runs, and whose member responds, is only reconnecting.
+  // A standby that runs, and whose member responds, is only reconnecting. But `degrade` does not wait for ever
+  // under a first rule, since a firewall or a full disk may keep that standby from streaming.
+  const isOverdue = reign.pendingCohort === null && mayDegradeQuorum(spec) && primary.isEstablished === true;
   const expectedIds = standbyIds.filter(
-    (id) => isStreaming(id) || (!isUrgent && responsiveStandbyOf(view, id) !== null),
+    (id) => isStreaming(id) || (!isUrgent && !isOverdue && responsiveStandbyOf(view, id) !== null),
   );
   if (expectedIds.length >= k) return null;
   if (isAsyncDurability(spec)) return change(LEASED_SYNC_STANDBYS, "cohort-leasing");

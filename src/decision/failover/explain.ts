@@ -234,7 +234,13 @@ function explainSuccession(
     const { reason, detail } = holdWithoutSuccessor(view, reign, succession);
     return { outcome: "held", writes: "blocked", reason, detail, offer };
   }
-  const firstCommit = explainFirstCommit(view, reign, lostIds, succession.memberId, succession.cohort);
+  const { reducedK, ...firstCommit } = explainFirstCommit(
+    view,
+    reign,
+    lostIds,
+    succession.memberId,
+    succession.cohort,
+  );
   const { spec } = view.state;
   // If the Raft leader is lost or unknown, nothing happens until a new leader is elected, which takes up to
   // this time.
@@ -246,13 +252,16 @@ function explainSuccession(
     ? Math.max(detectionMs, electionMs + leaseMsOf(view.state))
     : detectionMs;
   const replay = replaysBeforeFirstCommit(view, succession.memberId, succession.cohort);
+  // `degrade` gives the standbys of a first rule this long to connect (`replaceUnsettledRule`).
+  const waitMs = reducedK === undefined ? 0 : failureTimeoutsOf(spec).commitsMs;
   // The standbys replay WAL while the leader waits for the heartbeat timeout, so the two times overlap.
-  const downtimeMs = Math.max(epochEndsMs, replay[0]?.ms ?? 0) + usualFailoverMs(view.state.failovers ?? []);
+  const downtimeMs =
+    Math.max(epochEndsMs, replay[0]?.ms ?? 0) + waitMs + usualFailoverMs(view.state.failovers ?? []);
   return {
     outcome: "failover",
     ...firstCommit,
     successorId: succession.memberId,
-    cohort: succession.cohort,
+    cohort: { ...succession.cohort, k: reducedK ?? succession.cohort.k },
     passedOver: succession.passedOver,
     detectionMs,
     writableAfterMs: firstCommit.writes === "blocked" ? null : downtimeMs,
@@ -268,7 +277,7 @@ function explainFirstCommit(
   lostIds: ReadonlySet<MemberId>,
   successorId: MemberId,
   cohort: SyncStandbys,
-): Pick<ExplainedLoss, "writes" | "detail"> {
+): Pick<ExplainedLoss, "writes" | "detail"> & { readonly reducedK?: number } {
   const name = memberName(view.state, successorId);
   const hasStuckReplay = (id: MemberId) => view.observations.get(id)?.status.checks?.isReplayStuck === true;
   if (hasStuckReplay(successorId))
@@ -290,8 +299,9 @@ function explainFirstCommit(
     ),
   ].filter((id) => !lostIds.has(id) && !hasStuckReplay(id));
   // A standby that receives no WAL falls behind with the next commit, so one of the working ones is promoted.
-  // Even `degrade` does not lower k of a first rule while the rule's standbys run (`replaceUnsettledRule`).
-  if (cohort.k > 0 && workingIds.length - 1 < cohort.k) return { writes: "blocked", detail: null };
+  const lacksStandbys = cohort.k > 0 && workingIds.length - 1 < cohort.k;
+  if (lacksStandbys && (workingIds.length === 0 || !mayDegradeQuorum(view.state.spec)))
+    return { writes: "blocked", detail: null };
   // Which synchronous standby has the last commit is chance, whatever their positions are at this moment.
   const barredId = commitRulesOf(reign)
     .flatMap(({ standbyIds }) => standbyIds)
@@ -308,7 +318,7 @@ function explainFirstCommit(
     };
   return primary === null
     ? { writes: "unknown", detail: "no primary is running that would show which standbys can stream" }
-    : { writes: "available", detail: null };
+    : { writes: "available", detail: null, ...(lacksStandbys && { reducedK: workingIds.length - 1 }) };
 }
 
 /**

@@ -99,10 +99,12 @@ test("a silent member on which nothing depends leaves the answer known", () => {
   expect(predictLoss(snapshotOf(seen, state), [id("m1")]).writes).toBe("available");
 });
 
-test("degrade promises nothing while a standby runs but does not stream, because a first rule waits for it", () => {
-  expect(predictLoss(snapshotOf(NOT_STREAMING, clusterState({ spec: DEGRADE })), [id("m1")]).writes).toBe(
-    "blocked",
+test("degrade waits only a while for a standby that runs but does not stream, and the estimate includes that", () => {
+  const [usual, delayed] = [{}, NOT_STREAMING].map((seen) =>
+    predictLoss(snapshotOf(seen, clusterState({ spec: DEGRADE })), [id("m1")]),
   );
+  expect([delayed?.writes, delayed?.cohort?.k]).toEqual(["available", 0]);
+  expect(delayed?.writableAfterMs).toBeGreaterThan((usual?.writableAfterMs ?? 0) + DEGRADE.timing.suspectMs);
   const first = reign({
     primaryId: id("m2"),
     cohort: cohort(1, "m3"),
@@ -114,6 +116,10 @@ test("degrade promises nothing while a standby runs but does not stream, because
     m3: NOT_STREAMING.m3,
   });
   expect(decideSyncStandbys(view, first, successor)?.kind).toBe("hold");
+  const established = { ...successor, isEstablished: true } as const;
+  expect(decideSyncStandbys(view, first, established)?.reason).toBe("cohort-weakening");
+  const blocking = { ...view, state: { ...view.state, spec: DEFAULT_SPEC } };
+  expect(decideSyncStandbys(blocking, first, established)?.kind).toBe("hold");
 });
 
 test("a synchronous standby that may not be promoted makes it unknown, although it is not ahead now", () => {
