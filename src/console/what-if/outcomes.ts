@@ -27,7 +27,7 @@ export function summarizeOutcome({
     return { tone: "unknown", summary: "It is unknown whether writes continue" };
   switch (outcome) {
     case "failover":
-      if (writes === "blocked") return { tone: "bad", summary: `${successor} takes over, but commits wait` };
+      if (writes === "blocked") return { tone: "bad", summary: "Writes stay blocked" };
       return {
         tone: loss === null ? "good" : "warn",
         summary: `${successor ?? "Another member"} takes over`,

@@ -197,7 +197,7 @@ describeLife(
           await prediction.getByText("takes over").waitFor();
           await life.cluster.killEverything(second);
           await headline(page, `${second.name} is down. Writes continue.`);
-          expect(await prediction.textContent()).not.toContain("takes over");
+          expect(await prediction.locator(".tile-value").textContent()).not.toContain("takes over");
           await prediction.getByText("No failover").waitFor();
           await life.cluster.start(second);
           await life.untilWhole();

@@ -3,7 +3,7 @@ import { summarizeOutcome } from "../../../src/console/what-if/outcomes.ts";
 
 test.each([
   ["failover", "available", "good", "m2 takes over"],
-  ["failover", "blocked", "bad", "m2 takes over, but commits wait"],
+  ["failover", "blocked", "bad", "Writes stay blocked"],
   ["held", "blocked", "bad", "No failover"],
   ["unknown", "unknown", "unknown", "Unknown"],
   ["commits-wait", "unknown", "unknown", "Unknown"],
