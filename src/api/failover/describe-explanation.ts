@@ -4,6 +4,7 @@
  */
 
 import type { MemberId } from "../../base/ids.ts";
+import { mayDegradeQuorum } from "../../cluster/spec/spec.ts";
 import { memberName } from "../../cluster/state.ts";
 import { isAllDataMissing } from "../../cluster/status/missing-data.ts";
 import {
@@ -39,7 +40,12 @@ export function describeExplanation(
   // the majority.
   const cause = outcome === "commits-wait" && !isMajorityLeft ? "majority-lost" : reason;
   const remedyIfBlocked =
-    outcome === "failover" && writableAfterMs === null && explained.detail === null ? DEGRADE_HINT : null;
+    outcome === "failover" &&
+    writableAfterMs === null &&
+    explained.detail === null &&
+    !mayDegradeQuorum(snapshot.state.spec)
+      ? DEGRADE_HINT
+      : null;
   const usualRemedy = cause === null ? remedyIfBlocked : holdRemedyOf(cause, explained.offer !== null);
   const isAboutPresentState = lostIds.length === 0;
   const wayOut =

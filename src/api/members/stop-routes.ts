@@ -1,5 +1,7 @@
 import type { Member } from "../../cluster/member.ts";
-import { predictStop } from "../../decision/failover/prediction.ts";
+import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
+import { predictLoss, predictStop } from "../../decision/failover/prediction.ts";
+import { needsLease } from "../../decision/safety/quorum.ts";
 import { awaitSwitchoverTarget } from "../failover/switchover-target.ts";
 import { operation } from "../http/endpoint.ts";
 import { DRY_RUN_QUERY } from "../http/impact-document.ts";
@@ -31,6 +33,7 @@ export const stopRoutes = [
       const member = requireMemberNamed(state, params.name);
       requireRole(snapshot, member, ifRole);
       await requireStoppable(ports, member);
+      if (isHostAway === true) requireLeaseWithout(readSnapshot(ports), member);
       return {
         kind: "stop-member",
         memberId: member.id,
@@ -56,6 +59,19 @@ export const stopRoutes = [
     }),
   }),
 ];
+
+/**
+ * A host that is switched off takes its vote with it, and the primary's lease is renewed only by a majority.
+ * @throws {ApiProblem} 409 if the primary would stop for that reason.
+ */
+function requireLeaseWithout(snapshot: ClusterSnapshot, { id, name }: Member): void {
+  if (!needsLease(snapshot.state) || predictLoss(snapshot, [id]).isMajorityLeft) return;
+  throw conflict(
+    "stop-would-block",
+    `Without the host of ${name}, no majority of the voters would be left to renew the primary's lease, and writes would stop. Nothing was stopped.`,
+    "Bring the missing members back first. 'guacamole member stop NAME' stops only PostgreSQL, and keeps the vote.",
+  );
+}
 
 /**
  * Checks that the cluster can do without this member, before anything is stopped. A primary needs a

@@ -22,7 +22,13 @@ import { isUnreachable } from "../cluster-snapshot.ts";
 import { type ClusterView, dataMembers, stayingDataMembers } from "../cluster-view.ts";
 import { voterOfPair } from "../members/pair.ts";
 import { chooseTarget, objectionTo, whyExcluded } from "./choose-target.ts";
-import { explainLoss, REPLAY_SHOWN_MS_MIN, replaysBeforeFirstCommit, usualFailoverMs } from "./explain.ts";
+import {
+  explainLoss,
+  REPLAY_SHOWN_MS_MIN,
+  replaysBeforeFirstCommit,
+  usualFailoverMs,
+  writesAfterStop,
+} from "./explain.ts";
 import { limitRisksOf } from "./limit-risks.ts";
 
 export interface PlannedChange {
@@ -268,7 +274,7 @@ const UNKNOWN_DOWNTIME: WriteDowntime = { ms: null, basis: "unknown", replay: nu
 function downtimeOf(view: ClusterView, change: PlannedChange): WriteDowntime {
   const { reign } = view.state;
   if (reign !== null && change.isRemoval) return removalDowntime(view, reign, change);
-  const wouldBlockCommits = (id: MemberId) => explainLoss(view, new Set([id]), null).reason === "quorum-lost";
+  const wouldBlockCommits = (id: MemberId) => writesAfterStop(view, id, []) === "blocked";
   if (reign !== null && change.standbyIds?.some(wouldBlockCommits) === true) return UNKNOWN_DOWNTIME;
   if (change.kind === "standbys") return NO_DOWNTIME;
   return change.kind === "switchover" && reign !== null

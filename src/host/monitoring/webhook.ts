@@ -20,7 +20,7 @@ const SECRET_FORMAT = /^(?:whsec_)?([A-Za-z0-9+/]{32,86}={0,2})$/;
 const SECRETS_MAX = 2;
 const REPORTED_BODY_CHARACTERS_MAX = 200;
 /** The statuses with which a server or its proxy says that it is busy or down, whatever the request contains. */
-const UNAVAILABLE_STATUSES: ReadonlySet<number> = new Set([408, 429, 502, 503, 504]);
+const UNAVAILABLE_STATUSES: ReadonlySet<number> = new Set([408, 429, 503, 504]);
 
 interface WebhookFiles {
   readonly secrets: readonly Buffer[];

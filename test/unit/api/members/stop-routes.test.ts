@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { OperationDocument } from "../../../../src/api/http/operation-document.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
+import { LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
 import { wording } from "../../../support/wording/wording.ts";
@@ -117,6 +118,15 @@ describe("POST /v1/members/{name}/stop and start", () => {
     fake.observations.set(M3, observed(statusOf(M3, { ...STANDBY, walReceiver: null })));
     expect(await problem(fake, "m2/stop")).toEqual([409, "stop-would-block"]);
     expect((await post(fake, "m3/stop")).status).toBe(202);
+  });
+
+  test("refuse to let a host go whose vote the primary's lease needs", async () => {
+    const fake = ready({ reign: reignOf({ cohort: LEASED_SYNC_STANDBYS }) });
+    const away = { isHostAway: true };
+    expect((await post(fake, "m2/stop?dryRun=true", away)).status).toBe(202);
+    fake.observations.delete(M3);
+    expect(await problem(fake, "m2/stop", away)).toEqual([409, "stop-would-block"]);
+    expect((await post(fake, "m2/stop")).status).toBe(202);
   });
 
   test("refuse what cannot be, and callers without the scope", async () => {

@@ -76,7 +76,7 @@ test("a busy or absent server is told from one that may object to the notificati
     receiver.answer = () => new Response(null, { status });
     if ((await send(receiver.url)).isUnavailable) unavailable.push(status);
   }
-  expect(unavailable).toEqual([408, 429, 502, 503, 504]);
+  expect(unavailable).toEqual([408, 429, 503, 504]);
 });
 
 test("a body without an end holds up nothing", async () => {
