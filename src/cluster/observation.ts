@@ -271,6 +271,11 @@ export interface MemberStatus
    */
   readonly crowding?: ConnectionShortages;
   /**
+   * The standbys that stream, but whose PostgreSQL keeps failing to answer at its advertised address. Only a
+   * primary reports them. The previous release tries no address, and ignores the field.
+   */
+  readonly unreachableStandbyIds?: readonly MemberId[];
+  /**
    * Why the member may miss a pooled client's failed `DEALLOCATE` in PostgreSQL's log. Only a primary reports
    * it. Absent if the member misses none, or does not watch the log.
    */

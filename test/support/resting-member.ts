@@ -140,6 +140,10 @@ export function postgresOf(name: string, clock: CountingClock): MemberPostgres {
   };
   return {
     supervisor: supervisor as unknown as SupervisorLink,
+    isResponding: async () => {
+      clock.count("pings");
+      return true;
+    },
     probe: counted(clock, "SQL", {
       readStatus: name === "m1" ? asPrimary : STANDBY_SEEN,
       check: { connection: "works", write: "works", detail: null, limits: {} },

@@ -8,6 +8,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import { forecastReplay, type ReplayForecast } from "../../cluster/failover/replay-forecast.ts";
 import { electionMsOf, failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
+import type { Member } from "../../cluster/member.ts";
 import { asSeenByClients, type PrimaryStatus } from "../../cluster/observation.ts";
 import { commitRulesOf, type EpochState, type SyncStandbys } from "../../cluster/safety/epoch-state.ts";
 import { mayDegradeQuorum, wouldCommitsWait } from "../../cluster/spec/spec.ts";
@@ -27,7 +28,7 @@ import { spareStandbyIds } from "./first-rule.ts";
 import { holdWithoutSuccessor, withholdFailover } from "./holds.ts";
 import type { LossyPromotionOption } from "./offer-loss.ts";
 import { hasDiskProblem } from "./suspicion.ts";
-import { acknowledgingIds, workingStandbyIds } from "./working-standbys.ts";
+import { acknowledgingIds, unreachableCandidates, workingStandbyIds } from "./working-standbys.ts";
 
 /** Whether the cluster accepts writes after a loss without a person's help, at once or after a failover. */
 export type Writes = "available" | "blocked" | "unknown";
@@ -316,9 +317,16 @@ function explainFirstCommit(
       writes: "unknown",
       detail: `${name} would be chosen for promotion, but its disk is full or stalled`,
     };
-  return primary === null
-    ? { writes: "unknown", detail: "no primary is running that would show which standbys can stream" }
-    : { writes: "available", detail: null, ...(lacksStandbys && { reducedK: workingIds.length - 1 }) };
+  if (primary === null)
+    return { writes: "unknown", detail: "no primary is running that would show which standbys can stream" };
+  const unreachable = unreachableCandidates(view, reign, primary).filter(({ id }) => !lostIds.has(id));
+  if (unreachable.length > 0)
+    return { writes: "unknown", detail: unreachable.map(describeUnreachable).join("; ") };
+  return { writes: "available", detail: null, ...(lacksStandbys && { reducedK: workingIds.length - 1 }) };
+}
+
+function describeUnreachable({ name, postgresAddress }: Member): string {
+  return `${name} could be promoted, but the primary cannot connect to its PostgreSQL at ${postgresAddress}`;
 }
 
 /**

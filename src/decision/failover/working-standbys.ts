@@ -1,7 +1,7 @@
 /** Determines which standbys a prediction may count on to acknowledge commits. */
 import type { MemberId } from "../../base/ids.ts";
 import { isNeverSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
-import { shouldRun } from "../../cluster/member.ts";
+import { type Member, shouldRun } from "../../cluster/member.ts";
 import type { PrimaryStatus } from "../../cluster/observation.ts";
 import type { EpochState } from "../../cluster/safety/epoch-state.ts";
 import {
@@ -47,6 +47,22 @@ export function workingStandbyIds(
     .map(({ id }) => id)
     .filter((id) => responsiveStandbyOf(view, id) !== null)
     .filter((id) => storesWal(view, primary, id) && !isAboutToBeRecloned(view, id));
+}
+
+/**
+ * Returns the standbys that could be promoted, although the primary cannot connect to them, so that the other standbys
+ * may not be able to either. Which standby has the most WAL at a loss is chance, so not only the present choice counts.
+ */
+export function unreachableCandidates(
+  view: ClusterView,
+  reign: EpochState,
+  primary: PrimaryStatus,
+): readonly Member[] {
+  const unreachableIds = view.observations.get(reign.primaryId)?.status.unreachableStandbyIds ?? [];
+  const workingIds = workingStandbyIds(view, reign, primary, true);
+  return view.state.members.filter(
+    ({ id, tags }) => unreachableIds.includes(id) && workingIds.includes(id) && !tags.isNoFailover,
+  );
 }
 
 function storesWal(view: ClusterView, primary: PrimaryStatus, id: MemberId): boolean {

@@ -49,6 +49,7 @@ const MEMBER: Budget = {
 const PRIMARY: Budget = {
   ...MEMBER,
   "member-loop: SQL check": 12,
+  "member-loop: pings": 8,
   "break-glass: SQL list": 1,
   "crowding: turns": 12,
   "crowding: SQL crowd": 12,

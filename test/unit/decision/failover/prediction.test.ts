@@ -141,3 +141,24 @@ test("a failover that has waited does not become the next estimate", () => {
   expect(usualFailoverMs([lasting(90_000)])).toBe(usualFailoverMs([]));
   expect(usualFailoverMs([lasting(450), lasting(90_000)])).toBe(450);
 });
+
+describe("a standby that streams, but that the primary cannot connect to", () => {
+  const seen = { m1: { postgres: primary(1, ["m2", "m3"]), more: { unreachableStandbyIds: [id("m3")] } } };
+
+  test("makes only the primary's loss unknown, although another standby would be chosen now", () => {
+    expect(predictLoss(snapshotOf({}), [id("m1")]).successorId).toBe(id("m2"));
+    expect(answersOf(snapshotOf(seen)).lost).toEqual(["unknown", "available", "available"]);
+    expect(predictLoss(snapshotOf(seen), [id("m1")])).toMatchObject({
+      outcome: "unknown",
+      detail: `m3 could be promoted, but the primary cannot connect to its PostgreSQL at ${member("m3").postgresAddress}`,
+      writableAfterMs: null,
+    });
+  });
+
+  test("does not matter if it may not be promoted", () => {
+    const barred = member("m3", { tags: { ...DEFAULT_TAGS, isNoFailover: true } });
+    const members = [member("m1"), member("m2"), barred];
+    const state = clusterState({ members, reign: reign({ cohort: cohort(1, "m2") }) });
+    expect(predictLoss(snapshotOf(seen, state), [id("m1")]).writes).toBe("available");
+  });
+});
