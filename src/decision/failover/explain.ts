@@ -379,10 +379,14 @@ function viewAfterLoss(
   const remainingObservations = [...view.observations].filter(
     ([id]) => !lostIds.has(id) && hasRecentContact(view, id),
   );
+  const { diskMs } = failureTimeoutsOf(view.state.spec);
   const observations = new Map(
     remainingObservations.map(([id, observation]) => {
       const standby = responsiveStandbyOf(view, id);
-      if (standby === null || !couldPledge(view, id)) return [id, observation] as const;
+      // A WAL receiver that waits for its disk does not stop, so the standby's position never becomes final.
+      const isStalled =
+        observation.status.disks?.some(({ pendingMs }) => (pendingMs ?? 0) >= diskMs) === true;
+      if (standby === null || isStalled || !couldPledge(view, id)) return [id, observation] as const;
       const promises = { ...observation.status.promises, pledgedEpoch: reign.epoch };
       const status = { ...observation.status, promises, postgres: { ...standby, walReceiver: null } };
       return [id, { ...observation, status }] as const;
