@@ -214,7 +214,11 @@ function standbysToCountOn(
   const primary = primaryStatusOf(view, reign);
   if (primary === null) return [];
   const joiningIds = isMajorityLeft ? workingStandbyIds(view, reign, primary) : [];
-  return [...new Set([...acknowledgingIds(view, reign, primary), ...joiningIds])];
+  // A standby that a pending rule leaves out acknowledges only until the primary has loaded that rule.
+  const stayingIds = acknowledgingIds(view, reign, primary).filter(
+    (id) => reign.pendingCohort?.standbyIds.includes(id) ?? true,
+  );
+  return [...new Set([...stayingIds, ...joiningIds])];
 }
 
 function primaryStatusOf(view: ClusterView, { primaryId }: EpochState): PrimaryStatus | null {

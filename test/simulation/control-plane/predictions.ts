@@ -85,7 +85,9 @@ export function checkPredictions(seed: number, tally: Tally, moment = drawMoment
   let simulation: Simulation | null = liveUntil(seed, moment);
   const { world } = simulation;
   const askers = world.hosts.filter(isAlive).filter((host) => world.isMember(host));
-  const { members, reign } = world.latest;
+  const { members, reign, switchover } = world.latest;
+  // A defect may have set off a switchover, during which the cluster is not settled.
+  const isSettled = moment.isSettled && switchover == null && reign?.inheritedRules.length === 0;
   const others = members.filter(({ id }) => id !== reign?.primaryId);
   // Each member costs another run. Of more than three, the seed picks two besides the primary.
   const picked = [seed, seed + 1].map((at) => others[at % others.length]);
@@ -95,17 +97,17 @@ export function checkPredictions(seed: number, tally: Tally, moment = drawMoment
     answers: askers.map(({ name, process }) => ({ by: name, ...process.explain([id]) })),
   }));
   for (const { id, answers } of questions) {
-    const isCompared = ({ writes }: Answer) => writes === "available" || moment.isSettled;
+    const isCompared = ({ writes }: Answer) => writes === "available" || isSettled;
     for (const { writes } of answers) {
       if (writes === "available") tally.promises += 1;
       else if (writes === "unknown") tally.unknown += 1;
-      else if (moment.isSettled) tally.warnings += 1;
+      else if (isSettled) tally.warnings += 1;
       else tally.unsettledWarnings += 1;
     }
     if (!answers.some(isCompared)) continue;
     simulation ??= liveUntil(seed, moment);
     const host = simulation.world.hosts.find((each) => each.id === id);
-    if (host !== undefined) compare(simulation, host, answers.filter(isCompared), moment);
+    if (host !== undefined) compare(simulation, host, answers.filter(isCompared), { ...moment, isSettled });
     simulation = null;
   }
 }
