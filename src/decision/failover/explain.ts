@@ -23,6 +23,7 @@ import {
 } from "../cluster-view.ts";
 import type { Reason } from "../reasons.ts";
 import { needsLease } from "../safety/quorum.ts";
+import { connectionOf } from "../safety/settle-rule.ts";
 import { chooseSuccessor } from "./choose-successor.ts";
 import { spareStandbyIds } from "./first-rule.ts";
 import { holdWithoutSuccessor, withholdFailover } from "./holds.ts";
@@ -213,7 +214,13 @@ function standbysToCountOn(
 ): readonly MemberId[] {
   const primary = primaryStatusOf(view, reign);
   if (primary === null) return [];
-  const joiningIds = isMajorityLeft ? workingStandbyIds(view, reign, primary) : [];
+  const workingIds = isMajorityLeft ? workingStandbyIds(view, reign, primary) : [];
+  // Nobody joins a pending rule while one of its standbys streams, even if that one stores nothing.
+  const pendingIds = reign.pendingCohort?.standbyIds ?? [];
+  const isRuleHeld = pendingIds.some(
+    (id) => !workingIds.includes(id) && connectionOf(view, primary, id)?.state === "streaming",
+  );
+  const joiningIds = workingIds.filter((id) => !isRuleHeld || pendingIds.includes(id));
   // A standby that a pending rule leaves out acknowledges only until the primary has loaded that rule.
   const stayingIds = acknowledgingIds(view, reign, primary).filter(
     (id) => reign.pendingCohort?.standbyIds.includes(id) ?? true,
@@ -305,8 +312,13 @@ function explainFirstCommit(
   ].filter((id) => !lostIds.has(id) && !hasStuckReplay(id));
   // A standby that receives no WAL falls behind with the next commit, so one of the working ones is promoted.
   const lacksStandbys = cohort.k > 0 && workingIds.length - 1 < cohort.k;
-  if (lacksStandbys && (workingIds.length === 0 || !mayDegradeQuorum(view.state.spec)))
-    return { writes: "blocked", detail: null };
+  if (lacksStandbys && (workingIds.length === 0 || !mayDegradeQuorum(view.state.spec))) {
+    // If it is not behind yet, it may be promoted after all, and the working ones may be able to follow it.
+    const mayBeFollowed = !workingIds.includes(successorId) && workingIds.length >= cohort.k;
+    return mayBeFollowed && !hasDiskProblem(view, successorId)
+      ? { writes: "unknown", detail: `${name} would be chosen for promotion, but does not stream` }
+      : { writes: "blocked", detail: null };
+  }
   // Which synchronous standby has the last commit is chance, whatever their positions are at this moment.
   const barredId = commitRulesOf(reign)
     .flatMap(({ standbyIds }) => standbyIds)

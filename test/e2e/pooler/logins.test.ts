@@ -313,7 +313,7 @@ describeLife(
       await life.command("database", "set", "brief", "--grant", "public=connect");
       await untilListed(life, "brief");
       expect(await attempt(life, { database: "brief" })).toBe("in");
-      await life.command("database", "set", "copy", "--template", "brief");
+      await life.command("database", "set", "copy", "--template", "brief", "--grant", "public=connect");
       await untilListed(life, "copy");
       expect(await attempt(life, { database: "brief" })).toBe("in");
       await life.command("database", "drop", "brief", "--yes");

@@ -139,7 +139,7 @@ export class Group {
   #attend(): void {
     const { latest, isHealed, theme } = this.#world;
     // Where hosts are lost, somebody reads first what helps.
-    if (isHealed && theme !== "losses" && (latest.pauses ?? []).length > 0)
+    if (isHealed && !this.#world.keepsPauses && theme !== "losses" && (latest.pauses ?? []).length > 0)
       this.agree({ kind: "resume", reason: null }, ASKED);
     if (isHealed && latest.restart?.isPaused === true)
       this.agree({ kind: "steer-restart", operationId: latest.restart.operationId, wish: "resume" }, ASKED);

@@ -134,7 +134,8 @@ function liveUntil(seed: number, moment: Moment): Simulation {
     const isAtRest = () => simulation.isWhole() && world.leader.process?.decision?.reason === "steady";
     if (!runUntil(simulation, isAtRest, HEALING_MS_MAX)) world.broken("F8", "the cluster does not heal");
     // In a healed world somebody ends a pause, and nothing else is left for people to do.
-    world.isHealed = moment.defect !== "pause";
+    world.isHealed = true;
+    world.keepsPauses = moment.defect === "pause";
   }
   const standbys = world.hosts.filter(
     (host) => world.isMember(host) && host.id !== world.latest.reign?.primaryId,
@@ -145,16 +146,23 @@ function liveUntil(seed: number, moment: Moment): Simulation {
     DEFECTS[moment.defect](simulation, standby);
   }
   const { suspectMs } = world.latest.spec.timing;
+  // A defect of a standby shows only while the primary sends it WAL.
+  runUntil(simulation, () => !world.hosts.some(({ postgres }) => postgres.isFrozen), NOTICE_MS);
   runUntil(simulation, () => false, moment.isSettled ? suspectMs + SETTLING_MS : NOTICE_MS);
-  if (moment.isSettled) runUntil(simulation, () => areAllHeard(world), NOTICE_MS);
+  runUntil(simulation, () => (moment.isSettled ? areAllHeard(world) : true) && isLogAtRest(world), NOTICE_MS);
   return simulation;
+}
+
+/** No member can predict by a change that is still on its way to it. */
+function isLogAtRest(world: World): boolean {
+  const isProposing = world.leader?.process?.decision?.kind === "propose";
+  return !isProposing && world.hosts.filter(isAlive).every(({ known }) => known >= world.end);
 }
 
 /** The model delays heartbeats by up to a second now and then, so a member may doubt another, or lack the newest rule. */
 function areAllHeard(world: World): boolean {
   const running = world.hosts.filter(isAlive);
   return running.every((host) => {
-    if (host.known < world.end) return false;
     const { observations } = host.process.consensus;
     return running.every(({ id }) => world.hostMs(host) - (observations.get(id)?.heardAtMs ?? 0) < HEARD_MS);
   });
@@ -167,6 +175,7 @@ function compare(simulation: Simulation, lost: Host, answers: readonly Answer[],
     new Set(world.hosts.find(({ id }) => id === world.latest.reign?.primaryId)?.postgres.wal);
   const stored = primaryWal();
   const commits = simulation.acknowledged.filter((record) => stored.has(record));
+  const wereCommitsBlocked = world.leader?.process?.decision?.reason === "quorum-lost";
   lose(world, lost);
   // A primary that has a lease acknowledges commits until the lease ends, whoever is lost.
   if (reign?.primaryId !== lost.id && needsLease(world.latest))
@@ -194,7 +203,8 @@ function compare(simulation: Simulation, lost: Host, answers: readonly Answer[],
     if (answer.writes === "available" && answer.loss === null && isCommitLost)
       fail("a false promise of no loss");
     if (!moment.isSettled) continue;
-    if (answer.writes === "blocked" && haveWritesReturned) fail("a needless warning of blocked writes");
+    if (answer.writes === "blocked" && haveWritesReturned && !wereCommitsBlocked)
+      fail("a needless warning of blocked writes");
     if (answer.writes === "available" && answer.loss !== null && !isLossRecorded)
       fail("a needless warning of a loss");
     if (answer.writes === "unknown" && moment.defect === "none") fail("a needless 'unknown'");

@@ -200,6 +200,8 @@ export class World {
   config: ConfigTarget;
   observer: Observer | null = null;
   isHealed = false;
+  /** Nobody ends a pause, even in a healed world. */
+  keepsPauses = false;
   /** In a healed world somebody starts a stopped member at once, unless a test does that itself. */
   startsStoppedMembers = true;
   /** Hosts that will never come back. */
