@@ -122,11 +122,9 @@ export class DeliveryLoop extends LoopBase<DeliveryLoopOptions> implements SideL
    */
   #majorityNotifications(): readonly PendingNotification[] {
     const { receiver, majority } = this.options;
-    return majority
-      .waitingFor(receiver.id)
-      .map((notification) => ({
-        notification,
-        recordSent: () => majority.recordSent(receiver.id, notification),
-      }));
+    return majority.waitingFor(receiver.id).map((notification) => ({
+      notification,
+      recordSent: () => majority.recordSent(receiver.id, notification),
+    }));
   }
 }

@@ -149,7 +149,8 @@ async function queue(...reasons: readonly string[]): Promise<void> {
   }
 }
 
-const refusesBad: typeof answerTo = ({ details }) => (String(details["reason"]).startsWith("bad") ? "refuses" : "accepts");
+const refusesBad: typeof answerTo = ({ details }) =>
+  String(details["reason"]).startsWith("bad") ? "refuses" : "accepts";
 
 test("refused notifications hold up a later one for a minute, and are then reported as lost", async () => {
   answerTo = refusesBad;

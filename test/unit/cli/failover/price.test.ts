@@ -250,7 +250,9 @@ test.each([["switchover"], ["failover"], ["maintenance on"], ["member restart"]]
   async (command) => {
     const { code, err } = await member.guacamole([...command.split(" "), "m9"]);
     expect(code).toBe(3);
-    expect(err).toStartWith(`Cluster: orders\nguacamole: ${wording("read-snapshot-no-member-has-this-name")}`);
+    expect(err).toStartWith(
+      `Cluster: orders\nguacamole: ${wording("read-snapshot-no-member-has-this-name")}`,
+    );
   },
 );
 
