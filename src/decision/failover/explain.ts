@@ -22,6 +22,7 @@ import {
   responsiveStandbyOf,
 } from "../cluster-view.ts";
 import type { Reason } from "../reasons.ts";
+import { isReceivingWal } from "../replication/receives-wal.ts";
 import { needsLease } from "../safety/quorum.ts";
 import { connectionOf } from "../safety/settle-rule.ts";
 import { chooseSuccessor } from "./choose-successor.ts";
@@ -335,6 +336,10 @@ function explainFirstCommit(
     };
   if (primary === null)
     return { writes: "unknown", detail: "no primary is running that would show which standbys can stream" };
+  const successor = memberById(view.state, successorId);
+  // It may have diverged, so that a standby with a defect is promoted in its place.
+  if (workingIds.length === 0 && successor !== undefined && !isReceivingWal(view, reign, primary, successor))
+    return { writes: "unknown", detail: `${name} would be chosen for promotion, but does not stream` };
   const unreachable = unreachableCandidates(view, reign, primary).filter(({ id }) => !lostIds.has(id));
   if (unreachable.length > 0)
     return { writes: "unknown", detail: unreachable.map(describeUnreachable).join("; ") };

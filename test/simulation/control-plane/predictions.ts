@@ -82,8 +82,11 @@ export function drawMoment(seed: number): Moment {
 
 /** @throws {InvariantBroken} for a false promise, and for a needless warning or a needless "unknown" in a settled cluster. */
 export function checkPredictions(seed: number, tally: Tally, moment = drawMoment(seed)): void {
-  let simulation: Simulation | null = liveUntil(seed, moment);
+  const thawed = new Set<Host>();
+  let simulation: Simulation | null = liveUntil(seed, moment, thawed);
   const { world } = simulation;
+  // Only the primary's member sees that a standby has stopped storing WAL.
+  if ([...thawed].some(({ id }) => id === world.latest.reign?.primaryId)) return;
   const askers = world.hosts.filter(isAlive).filter((host) => world.isMember(host));
   const { members, reign, switchover } = world.latest;
   // A defect may have set off a switchover, during which the cluster is not settled.
@@ -114,7 +117,8 @@ export function checkPredictions(seed: number, tally: Tally, moment = drawMoment
 
 type Answer = ExplainedLoss & { readonly by: string };
 
-function liveUntil(seed: number, moment: Moment): Simulation {
+/** @param thawed gets the members that were frozen in the last seconds, and so have noticed nothing. */
+function liveUntil(seed: number, moment: Moment, thawed = new Set<Host>()): Simulation {
   const simulation = new Simulation(seed, moment.size, "none", moment.theme);
   const { world } = simulation;
   for (let step = 0; step < QUIET_STEPS; step += 1) simulation.step(false);
@@ -148,7 +152,11 @@ function liveUntil(seed: number, moment: Moment): Simulation {
   const { suspectMs } = world.latest.spec.timing;
   // A defect of a standby shows only while the primary sends it WAL.
   runUntil(simulation, () => !world.hosts.some(({ postgres }) => postgres.isFrozen), NOTICE_MS);
-  runUntil(simulation, () => false, moment.isSettled ? suspectMs + SETTLING_MS : NOTICE_MS);
+  const noteFrozen = () => {
+    for (const host of world.hosts) if (host.process?.isFrozen) thawed.add(host);
+    return false;
+  };
+  runUntil(simulation, noteFrozen, moment.isSettled ? suspectMs + SETTLING_MS : NOTICE_MS);
   runUntil(simulation, () => (moment.isSettled ? areAllHeard(world) : true) && isLogAtRest(world), NOTICE_MS);
   return simulation;
 }
