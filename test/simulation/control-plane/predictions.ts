@@ -163,8 +163,7 @@ function liveUntil(seed: number, moment: Moment, thawed = new Set<Host>()): Simu
 
 /** No member can predict by a change that is still on its way to it. */
 function isLogAtRest(world: World): boolean {
-  const isProposing = world.leader?.process?.decision?.kind === "propose";
-  return !isProposing && world.hosts.filter(isAlive).every(({ known }) => known >= world.end);
+  return world.hosts.filter(isAlive).every(({ known }) => known >= world.end);
 }
 
 /** The model delays heartbeats by up to a second now and then, so a member may doubt another, or lack the newest rule. */
