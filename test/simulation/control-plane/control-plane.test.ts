@@ -1,6 +1,7 @@
 /** Histories with a theme, which makes one kind of trouble frequent. Those without one are in `unthemed.test.ts`. */
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
+import { StandbyPorts } from "../../../src/agent/failover/standby-ports.ts";
 import { CLONE_REASONS } from "../../../src/decision/replication/clone-reasons.ts";
 import { liveWhole } from "./history.ts";
 import { ENOUGH_SEEDS, ONE_SEED, seeds } from "./seeds.ts";
@@ -27,6 +28,8 @@ test.each<Theme>([
 });
 
 test("F6: stale reads are allowed while a lease lasts, and the next reign has a lease of its own", () => {
+  // The probes of the standbys' ports draw random numbers, with which this seed gives another history.
+  using _probes = spyOn(StandbyPorts.prototype, "observe").mockImplementation(() => {});
   expect(liveWhole(545, "patient").failovers).toBeGreaterThan(1);
 });
 
