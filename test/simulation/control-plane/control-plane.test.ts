@@ -1,7 +1,6 @@
 /** Histories with a theme, which makes one kind of trouble frequent. Those without one are in `unthemed.test.ts`. */
 
-import { expect, spyOn, test } from "bun:test";
-import { StandbyPorts } from "../../../src/agent/failover/standby-ports.ts";
+import { expect, test } from "bun:test";
 import { CLONE_REASONS } from "../../../src/decision/replication/clone-reasons.ts";
 import { liveWhole } from "./history.ts";
 import { ENOUGH_SEEDS, ONE_SEED, seeds } from "./seeds.ts";
@@ -28,8 +27,6 @@ test.each<Theme>([
 });
 
 test("F6: stale reads are allowed while a lease lasts, and the next reign has a lease of its own", () => {
-  // The probes of the standbys' ports draw random numbers, with which this seed gives another history.
-  using _probes = spyOn(StandbyPorts.prototype, "observe").mockImplementation(() => {});
   expect(liveWhole(545, "patient").failovers).toBeGreaterThan(1);
 });
 

@@ -411,6 +411,8 @@ export class ModelProbePort implements ProbePort {
 
   /** As `LocalPostgres.isResponding` and `isRespondingAtFullSize`. */
   askForSign(address: string, deadlineMs: number, size: "small" | "full"): Promise<boolean> {
+    // No port of the model is closed. A primary's probes draw no random number, so that fixed seeds keep their histories.
+    if (this.#host.postgres.kind === "primary") return Promise.resolve(true);
     return this.#ask(deadlineMs, false, () => {
       const host = address.slice(0, address.lastIndexOf(":"));
       const server = this.#world.hosts.find(
