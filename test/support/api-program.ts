@@ -177,7 +177,14 @@ export class ApiProgram {
     return createdBy(sample, await this.must(await this.creationOf(sample)));
   }
 
+  async allowDelete({ beforeDelete }: Sample): Promise<void> {
+    if (beforeDelete === undefined) return;
+    await this.must({ method: "PATCH", path: beforeDelete[0], body: beforeDelete[1] });
+    await this.settle();
+  }
+
   async remove(item: Sample): Promise<void> {
+    await this.allowDelete(item);
     for (const method of this.methodsOf(item, "DELETE")) await this.must({ method, path: pathOf(item) });
     if (item.drop !== undefined) await this.settle();
   }

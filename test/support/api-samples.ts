@@ -13,6 +13,8 @@ export interface Sample {
   readonly params?: Readonly<Record<string, string>>;
   /** Another resource that must exist first, as the path and the body of a PUT. */
   readonly needs?: readonly [path: string, body: object];
+  /** What must be in force before a DELETE is accepted, as the path and the body of a PATCH. */
+  readonly beforeDelete?: readonly [path: string, body: object];
   /** The POST that creates the item, and the parameters of its path if the server chooses them. */
   readonly post?: { readonly path: string; readonly body: object; paramsOf?(answer: Json): Sample["params"] };
   /** Two bodies for PUT and PATCH, each of which undoes the other. A resource that has nothing to change has one. */
@@ -188,6 +190,7 @@ async function accessIn({ tag, csrPem }: Surroundings): Promise<readonly Sample[
       path: "/v1/access/roles/{name}/rotation",
       params: { name: `rotated_${tag}` },
       needs: [`/v1/access/roles/rotated_${tag}`, { login: true, password: PASSWORD }],
+      beforeDelete: [`/v1/access/roles/rotated_${tag}`, { login: false }],
       post: { path: "/v1/access/roles/{name}/rotation", body: { password: "the next one" } },
       bodies: either(3_000, 4_000, (overlapSeconds) => ({ overlapSeconds })),
       whyRepeatChanges: "An overlap is counted from the time of the request.",

@@ -354,8 +354,10 @@ async function writeInTurn(sample: Sample): Promise<Breaches> {
       return item.post === undefined ? [removal, creation, removal] : [removal];
     }),
   ];
-  for (const request of requests)
+  for (const request of requests) {
+    if (request.method === "DELETE") await api.allowDelete(item);
     answers.push(await api.send(request, members[answers.length % members.length]));
+  }
   return answers.flatMap((answer, at) => {
     const version = answer.headers.get("etag");
     if (!isSuccess(answer)) return [answer.text];
