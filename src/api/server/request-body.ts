@@ -48,7 +48,8 @@ export async function readBodyWithDeadline(
 
 /**
  * Reads a JSON body. An empty body is treated as `{}`, so that `curl -X POST` works. So is `null`, which
- * Ansible and generated clients send when they have no body.
+ * Ansible and generated clients send when they have no body. A PUT of `null` is refused: whoever writes back the
+ * `wish` of a pending drop would cancel that drop.
  *
  * @throws {ApiProblem} 413 if the body is too large (even without a Content-Length), 415 if it has another
  * content type, 400 if it is invalid or nested too deeply, and 422 if it is not an object.
@@ -68,8 +69,8 @@ async function readJsonBody(request: Request, { takes, limits }: AcceptedBody): 
     });
   }
   const value = parseBody(text, limits);
-  if (value === null) return emptyBody();
-  if (typeof value !== "object" || Array.isArray(value))
+  if (value === null && request.method !== "PUT") return emptyBody();
+  if (value === null || typeof value !== "object" || Array.isArray(value))
     throw invalidInput("The body must be a JSON object.");
   return { text, value };
 }

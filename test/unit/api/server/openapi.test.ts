@@ -90,8 +90,9 @@ describe("the OpenAPI document", () => {
         }),
         "local",
       );
-      if ((answer.status === 422) !== (requestBody?.required ?? false))
-        wrong.push(`${name}: ${await answer.text()}`);
+      // A PUT of `null` would replace a declaration with an empty one.
+      const mustRefuse = (requestBody?.required ?? false) || (method === "PUT" && body === "null");
+      if ((answer.status === 422) !== mustRefuse) wrong.push(`${name}: ${await answer.text()}`);
     }
     expect(writes.length).toBeGreaterThan(50);
     expect(wrong).toEqual([]);
