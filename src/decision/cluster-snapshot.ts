@@ -15,9 +15,9 @@ import type { EpochState } from "../cluster/safety/epoch-state.ts";
 import {
   isUnfencedPrimary,
   isWritable,
-  STANDBY_STUCK_MS,
   streamingStandbysOf,
   syncStandbysInEffect,
+  withoutStuckStandbys,
 } from "../cluster/safety/writable.ts";
 import { isPausedForUpgrade } from "../cluster/site/exchange.ts";
 import { type ClusterState, longestLeaseMs, memberName, standbyNameOf } from "../cluster/state.ts";
@@ -238,12 +238,12 @@ export function writability(snapshot: ClusterSnapshot): Writability {
         : `${name} is primary, and waits for its standbys to receive its WAL`,
     );
   }
-  const standbys = postgres.standbys.filter(({ stuckMs = 0 }) => stuckMs < STANDBY_STUCK_MS);
-  if (!isWritable(state, reign.primaryId, { ...postgres, standbys }))
+  const working = withoutStuckStandbys(postgres);
+  if (!isWritable(state, reign.primaryId, working))
     return notWritable(
       `commits are blocked: the standbys of ${name} are connected, but too few acknowledge its WAL`,
     );
-  const workingCount = streamingStandbysOf(state, cohort, { standbys }).length;
+  const workingCount = streamingStandbysOf(state, cohort, working).length;
   return {
     isWritable: true,
     reason: `${name} accepts writes, and ${workingCount} synchronous ${workingCount === 1 ? "standby streams" : "standbys stream"}`,

@@ -12,6 +12,11 @@ import { renderSynchronousStandbyNames } from "./synchronous-standby-names.ts";
  */
 export const STANDBY_STUCK_MS = 2_000;
 
+/** Returns the primary's status without the standbys that are connected but store no WAL. */
+export function withoutStuckStandbys(primary: PrimaryStatus): PrimaryStatus {
+  return { ...primary, standbys: primary.standbys.filter(({ stuckMs = 0 }) => stuckMs < STANDBY_STUCK_MS) };
+}
+
 /** An ongoing period in which the cluster accepts no writes. */
 export interface Outage {
   /** When the outage began, by the wall clock. */

@@ -21,6 +21,7 @@ import {
   LEASED_SYNC_STANDBYS,
   type SyncStandbys,
 } from "../../cluster/safety/epoch-state.ts";
+import { withoutStuckStandbys } from "../../cluster/safety/writable.ts";
 import {
   isAsyncDurability,
   mayDegradeQuorum,
@@ -307,8 +308,10 @@ function replaceUnsettledRule(
   // If k may be reduced, stalled commits do not wait for a stuck standby, just as under a settled rule. The
   // first rule after a failover is exempt, so that the standbys get time to connect.
   const isUrgent = reign.pendingCohort !== null && areCommitsStalled(view, primary);
+  // A standby that stores no WAL never settles the rule, so it must not keep the others out.
+  const working = withoutStuckStandbys(primary);
   const isStreaming = (id: MemberId) =>
-    connectionOf(view, primary, id)?.state === "streaming" && !(isUrgent && isStuck(view, primary, id));
+    connectionOf(view, working, id)?.state === "streaming" && !(isUrgent && isStuck(view, primary, id));
   if (standbyIds.filter(isStreaming).length >= k) return null;
   const remainingStandbyIds = stayingStandbyIds(view, reign);
   const canRuleBeMet = standbyIds.filter((id) => remainingStandbyIds.includes(id)).length >= k;

@@ -2,7 +2,7 @@ import type { MemberId } from "../../base/ids.ts";
 import type { Observation, StandbyStatus } from "../../cluster/observation.ts";
 import { preferredUpstreams } from "../../cluster/replication/upstreams.ts";
 import type { EpochState } from "../../cluster/safety/epoch-state.ts";
-import { streamingStandbysOf } from "../../cluster/safety/writable.ts";
+import { streamingStandbysOf, withoutStuckStandbys } from "../../cluster/safety/writable.ts";
 import { synchronousStandbysOf } from "../../cluster/spec/spec.ts";
 import { isNeededByEpoch, memberById } from "../../cluster/state.ts";
 import type { MemberView } from "../member-view.ts";
@@ -12,7 +12,7 @@ import type { MemberView } from "../member-view.ts";
  * otherwise the primary.
  *
  * The standby always streams from the primary while the epoch (the primary's term of office) lists it as a
- * synchronous standby, or while too few synchronous standbys stream. Its acknowledgements are needed then,
+ * synchronous standby, or while too few synchronous standbys store WAL. Its acknowledgements are needed then,
  * and only the primary receives acknowledgements.
  */
 export function chooseUpstream(view: MemberView, reign: EpochState): MemberId {
@@ -39,7 +39,8 @@ export function chooseUpstream(view: MemberView, reign: EpochState): MemberId {
 function areTooFewSyncStandbysStreaming({ state, primary }: MemberView, reign: EpochState): boolean {
   const primaryPostgres = primary?.status.postgres;
   if (primaryPostgres?.kind !== "primary") return false;
-  return streamingStandbysOf(state, reign.cohort, primaryPostgres).length < synchronousStandbysOf(state.spec);
+  const workingIds = streamingStandbysOf(state, reign.cohort, withoutStuckStandbys(primaryPostgres));
+  return workingIds.length < synchronousStandbysOf(state.spec);
 }
 
 /**

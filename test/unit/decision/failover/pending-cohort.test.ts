@@ -83,3 +83,24 @@ test.each([
     expect(decideSyncStandbys(view, withoutM2, postgres)?.reason).toBe(reason);
   },
 );
+
+test.each([
+  [1_000, "cohort-settling"],
+  [2_000, "cohort-growing"],
+] as const)("a pending rule whose only standby has stored no WAL for %d ms: %s", (stuckMs, reason) => {
+  const state = { ...stateWith("block"), members: ["m1", "m2", "m3", "m4"].map((name) => member(name)) };
+  const serving = primary(1, ["m2", "m4"]);
+  const postgres = waitingFor(["m2"], {
+    standbys: serving.standbys.map((each) =>
+      each.name === "guacamole:m2"
+        ? { ...each, stuckMs, flushedLsn: lsn(80) }
+        : { ...each, syncState: "async" },
+    ),
+  });
+  const view = clusterView(state, {
+    m1: { postgres },
+    m2: { postgres: standby() },
+    m4: { postgres: standby() },
+  });
+  expect(decideSyncStandbys(view, changing, postgres)?.reason).toBe(reason);
+});

@@ -54,9 +54,14 @@ test("a standby follows its configured upstream", () => {
   expect(followed({})).toBe(id("m2"));
 });
 
+const withStuckStandby = primary(1, ["m2"], {
+  standbys: primary(1, ["m2"]).standbys.map((each) => ({ ...each, stuckMs: 2_000 })),
+});
+
 test.each<readonly [string, Parameters<typeof followed>[0]]>([
   ["commits may depend on it", { reign: reign({ cohort: cohort(1, "m2", "m3") }) }],
   ["too few of the cohort stream", { seen: { m1: { postgres: primary(1, []) } } }],
+  ["the synchronous standby stores no WAL", { seen: { m1: { postgres: withStuckStandby } } }],
   ["it is a new clone", { data: "none" }],
   ["the upstream sent it nothing for a while", { avoided: id("m2") }],
   ["the upstream is disconnected", { seen: { m2: { postgres: standby(), isConnected: false } } }],
