@@ -9,12 +9,13 @@ import {
   backupsInInfo,
   infoCommand,
   pgbackrestCommand,
+  pgbackrestEnvironment,
   repositoryHostCommand,
   StanzaMissing,
   shellCommand,
   whyHostCannotBackUp,
 } from "../postgres/backup/pgbackrest.ts";
-import { runBlocking, serverEnvironment } from "../system/program.ts";
+import { runBlocking } from "../system/program.ts";
 import { asSystemUser } from "../system/system-user.ts";
 import { STORAGE_ACCESS_MS_MAX, whyNotWritable } from "../system/write-access.ts";
 import { readRecordedParameters } from "./archive.ts";
@@ -147,7 +148,7 @@ function runPgBackRest(
 ): Result<string, string> {
   const command = asSystemUser(user, commandLine);
   if (!command.ok) return command;
-  const environment = serverEnvironment(process.env, dataDir);
+  const environment = pgbackrestEnvironment(process.env, dataDir);
   const result = runBlocking(command.value, {
     environment,
     directory: "/",

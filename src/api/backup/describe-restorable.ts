@@ -105,7 +105,7 @@ function remedyForMissingWal({ wal, member, refused }: NonNullable<ArchiveCheckV
     case "other":
       return `The archive's copy of that file differs from the one on ${refused.member}, and nothing was overwritten. If the archive belongs to this cluster alone, ${moveAdvice}`;
     case "refused":
-      return `${refused.member} has that file, but archiving it again did not help. If archive_command failed, PostgreSQL's log there says why. If a damaged file is in the way, ${moveAdvice}`;
+      return `${refused.member} has that file, but archiving it again did not help. If archive_command failed, PostgreSQL's log there says why. If a damaged file is in the way, ${moveAdvice} If the gap cannot be closed, run 'guacamole backup create'.`;
   }
 }
 

@@ -9,6 +9,7 @@ import { parseJson } from "../../base/nesting.ts";
 import { timelineOfWal } from "../../cluster/backup/archive.ts";
 import type { Backup } from "../../cluster/backup/backup.ts";
 import type { BackupType, PgBackRest, RepositoryStanza } from "../../cluster/backup/backup-tool.ts";
+import { type Environment, filterEnvironment, serverEnvironment } from "../../system/program.ts";
 import { PRE_BACKUP_LOCATIONS_FILE } from "./backup-tablespaces.ts";
 
 /** The keys of the annotations that guacamole gives a backup. */
@@ -48,6 +49,48 @@ export function pgbackrestCommand(tool: PgBackRest, ...args: readonly string[]):
 }
 
 /**
+ * Matches the variables for options that describe a single run, such as a cron job's backup. pgBackRest
+ * ignores these options in its configuration file, but takes them from variables, and has no `--reset-` for
+ * them. They would filter the list of backups, turn `expire` into a dry run, or give a restore a target.
+ */
+const SINGLE_RUN_VARIABLE =
+  /^PGBACKREST_(?:ARCHIVE_EXPIRE_BEFORE|DETAIL_LEVEL|DRY_RUN|FORCE|OLDEST|OUTPUT|SET|TARGET(?:_\w+)?|TYPE)$/;
+
+/** Returns the environment for guacamole's own calls of pgBackRest. */
+export function pgbackrestEnvironment(
+  environment: Environment,
+  dataDirectory: string,
+): Record<string, string> {
+  const inherited = filterEnvironment(environment, (name) => !SINGLE_RUN_VARIABLE.test(name));
+  return serverEnvironment(inherited, dataDirectory);
+}
+
+/**
+ * Removes the warnings that pgBackRest prints about unknown options in its file or variables. It prints them
+ * before it applies any log level: 2.45 to standard error, and 2.55 to standard output.
+ */
+export function withoutWarnings(output: string): string {
+  return output.replaceAll(/^(?:P00 +)?WARN: .*\n?/gm, "");
+}
+
+/** The highest limit that pgBackRest accepts. */
+const UNLIMITED_QUEUE = { PGBACKREST_ARCHIVE_PUSH_QUEUE_MAX: "4PB" };
+/** Matches the options of `archive-push` that are about the queue of PostgreSQL's archiver. */
+const QUEUE_OPTION = / --(?:archive-async|(?:spool-path|archive-(?:push-)?queue-max)[= ][\w./-]+)(?=\s|$)/g;
+
+/**
+ * Adapts an `archive_command` so that pgBackRest stores one file at once. With `archive-push-queue-max`, it
+ * would report success for a file that it has dropped. A variable can only raise that limit, and an option in
+ * the command would override the variable.
+ */
+export function asSinglePush(command: string) {
+  const stripped = command.replaceAll(QUEUE_OPTION, "");
+  // pgBackRest refuses `--spool-path` without `--archive-async`, so a path that stays keeps both.
+  const canStrip = command.includes("archive-push") && !stripped.includes("--spool-path");
+  return { command: canStrip ? stripped : command, environment: UNLIMITED_QUEUE };
+}
+
+/**
  * Returns options that send errors, and nothing else, to standard error, whatever pgBackRest's configuration
  * file sets. The defaults differ between releases.
  */
@@ -83,7 +126,7 @@ export const REMOTE_REPOSITORY_LIMITATION = {
  * shows the `repo-host` of its first repository only.
  */
 export function whyHostCannotBackUp({ repository }: PgBackRest, help: string): string | null {
-  const isOld = Number(/^pgBackRest 2\.(\d+)/.exec(help)?.[1]) < REMOTE_REPOSITORY_LIMITATION.untilMinor;
+  const isOld = Number(/^pgBackRest 2\.(\d+)/m.exec(help)?.[1]) < REMOTE_REPOSITORY_LIMITATION.untilMinor;
   const labels = (repository ?? 1) === 1 ? "current|  repo1" : `  repo${repository}`;
   return isOld && new RegExp(`^(?:${labels}): \\S`, "m").test(help) ? REMOTE_REPOSITORY_LIMITATION.why : null;
 }
@@ -140,6 +183,7 @@ function backupRestoreCommand(tool: PgBackRest, label: string): string {
     `--set=${label}`,
     ...NO_RECOVERY_OPTIONS,
     ...SEPARATE_FULL_RESTORE_OPTIONS,
+    ...logOptions("off"),
   );
   const restore = `${shellCommand(words)} --pg1-path=%p --tablespace-map-all=%p.tablespaces restore`;
   // A backup that was taken by hand lacks the file `PRE_BACKUP_LOCATIONS_FILE` with the tablespace locations.
@@ -301,7 +345,8 @@ export function shortenPgbackrestError(message: string): string {
 function parseInfo(output: string): readonly InfoStanza[] {
   // System identifiers are turned into strings, because they have more digits than a JavaScript number can
   // hold. Control characters are replaced, because a wrong passphrase puts raw bytes into a message.
-  const info = parseJson(output.replaceAll(/\p{Cc}/gu, " ").replace(/(?<=[{,]"system-id":)\d+/g, '"$&"'));
+  const text = withoutWarnings(output).replaceAll(/\p{Cc}/gu, " ");
+  const info = parseJson(text.replace(/(?<=[{,]"system-id":)\d+/g, '"$&"'));
   if (!Array.isArray(info)) throw new Error("pgBackRest's info is not a list of stanzas");
   return info;
 }

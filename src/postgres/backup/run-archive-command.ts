@@ -1,5 +1,6 @@
 import { appendFileSync } from "node:fs";
 import { runWalCommand } from "./fetch-from-archive.ts";
+import { asSinglePush } from "./pgbackrest.ts";
 
 export interface ArchiveRun {
   readonly dataDirectory: string;
@@ -18,7 +19,8 @@ export interface ArchiveRun {
 /** Runs `archive_command` as PostgreSQL does. @returns why the command failed, or null if it succeeded. */
 export async function runArchiveCommand(run: ArchiveRun): Promise<string | null> {
   const { archiveCommand, wal, path = `pg_wal/${wal}`, logFile } = run;
-  const result = await runWalCommand(archiveCommand, /%([pf%])/g, { ...run, path });
+  const { command, environment } = asSinglePush(archiveCommand);
+  const result = await runWalCommand(command, /%([pf%])/g, { ...run, path, environment });
   if (result.ok) return null;
   appendFileSync(logFile, `guacamole: archive_command for ${wal}: ${result.error.message}\n`, {
     mode: 0o600,

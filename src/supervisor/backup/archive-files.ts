@@ -150,7 +150,11 @@ export class ArchiveFiles {
     try {
       if (!(await this.#isArchiveReachable(request))) return "away";
       await rm(join(dataDirectory, REARCHIVE_DIRECTORY), { recursive: true, force: true });
-      await mkdir(join(dataDirectory, REARCHIVE_DIRECTORY), { mode: 0o700 });
+      // With `archive-push-queue-max`, pgBackRest measures its queue in `archive_status` beside the file.
+      await mkdir(join(dataDirectory, REARCHIVE_DIRECTORY, "archive_status"), {
+        mode: 0o700,
+        recursive: true,
+      });
       // A checkpoint may recycle the file at any moment, by renaming and later overwriting it. So the copy is
       // valid only if the file still has its name after the copying.
       await unlessMissing(copyFile(localFile, copy));

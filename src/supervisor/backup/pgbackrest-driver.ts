@@ -19,6 +19,7 @@ import {
   logOptions,
   parseBackupLine,
   pgbackrestCommand,
+  pgbackrestEnvironment,
   REMOTE_REPOSITORY_LIMITATION,
   repositoryHostCommand,
   repositoryIn,
@@ -31,7 +32,7 @@ import {
   whyHostCannotBackUp,
 } from "../../postgres/backup/pgbackrest.ts";
 import { tablespaceLinksOf } from "../../postgres/tablespaces.ts";
-import { runProgram, serverEnvironment } from "../../system/program.ts";
+import { runProgram } from "../../system/program.ts";
 import { jobProgramOptions } from "../process/leftover-program.ts";
 import type { BackupDriver, BackupJob } from "./backup-driver.ts";
 import { requireWritable } from "./backup-free-space.ts";
@@ -59,7 +60,7 @@ async function runPgbackrest(
   dataDirectory: string,
   signal?: AbortSignal,
 ): Promise<string> {
-  const environment = serverEnvironment(process.env, dataDirectory);
+  const environment = pgbackrestEnvironment(process.env, dataDirectory);
   const result = await runProgram({
     command,
     environment,
@@ -211,6 +212,8 @@ function backupCommand(tool: PgBackRest, job: BackupJob): readonly string[] {
     // When resuming, pgBackRest would reuse files of a failed backup based on their sizes and times, even if
     // another member took that backup.
     "--no-resume",
+    // The backup is taken on the primary's host, whose file need not name any standby.
+    "--reset-backup-standby",
     ...logOptions("detail"),
     "backup",
   );
@@ -227,7 +230,7 @@ async function createBackup(configuredTool: PgBackRest, job: BackupJob): Promise
   let uncopiedStateFile = job.state === undefined ? null : stateFileName(job.state.keyIds);
   const result = await runProgram({
     command: backupCommand(tool, { ...job, type }),
-    environment: serverEnvironment(process.env, paths.dataDirectory),
+    environment: pgbackrestEnvironment(process.env, paths.dataDirectory),
     ...jobProgramOptions(paths.backupProgramFile, job.signal, log),
     onOutputLine: (line) => {
       // The repository also holds the WAL archive, so the backup must not fill its disk.

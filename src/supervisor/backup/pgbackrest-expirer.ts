@@ -6,8 +6,13 @@
 import { segmentPositionDigitsOf } from "../../base/wal-names.ts";
 import type { PgBackRest } from "../../cluster/backup/backup-tool.ts";
 import type { WalRemovalBoundary } from "../../cluster/backup/expiry.ts";
-import { archiveInInfo, logOptions, pgbackrestCommand } from "../../postgres/backup/pgbackrest.ts";
-import { runProgram, serverEnvironment } from "../../system/program.ts";
+import {
+  archiveInInfo,
+  logOptions,
+  pgbackrestCommand,
+  pgbackrestEnvironment,
+} from "../../postgres/backup/pgbackrest.ts";
+import { runProgram } from "../../system/program.ts";
 import { jobProgramOptions } from "../process/leftover-program.ts";
 import type { Expirer, ExpirerOptions } from "./expirer.ts";
 import { infoOutput } from "./pgbackrest-driver.ts";
@@ -38,7 +43,7 @@ export function pgbackrestExpirer(
         ...logOptions("off"),
         "expire",
       ),
-      environment: serverEnvironment(process.env, paths.dataDirectory),
+      environment: pgbackrestEnvironment(process.env, paths.dataDirectory),
       ...jobProgramOptions(paths.backupProgramFile, signal, log),
     });
     if (!result.ok) throw new Error(result.error.message);

@@ -8,6 +8,7 @@ import type { RestoreRequest } from "../../cluster/backup/restore.ts";
 import { firstSpaceShortage, type SpaceNeed, usedBytesIn } from "../../disk/disk-space.ts";
 import { hasMatchingManifest } from "../../postgres/backup/backup-manifest.ts";
 import { TABLESPACES_DIRECTORY } from "../../postgres/backup/backup-tablespaces.ts";
+import { pgbackrestEnvironment } from "../../postgres/backup/pgbackrest.ts";
 import { substitutePathPlaceholder } from "../../postgres/backup/shell-path.ts";
 import { verifyFiles } from "../../postgres/backup/verify-files.ts";
 import { type ControlData, requireControlData } from "../../postgres/control-data.ts";
@@ -15,7 +16,7 @@ import { majorOfData } from "../../postgres/data-directory.ts";
 import { createDataDirectory } from "../../postgres/data-files.ts";
 import { removeFromAutoConf } from "../../postgres/parameters/auto-conf.ts";
 import { isWithin } from "../../postgres/tablespaces.ts";
-import { runProgram, serverEnvironment } from "../../system/program.ts";
+import { runProgram } from "../../system/program.ts";
 import type { LocalData } from "../local-data.ts";
 import { jobProgramOptions, killLeftoverProgram } from "../process/leftover-program.ts";
 import type { SelectedInstallation } from "../programs.ts";
@@ -150,7 +151,7 @@ export async function copyBackup(options: CopyOptions, source: Source, signal: A
   const run = (...command: readonly string[]) =>
     runProgram({
       command,
-      environment: serverEnvironment(process.env, dataDirectory),
+      environment: pgbackrestEnvironment(process.env, dataDirectory),
       isBackground,
       ...jobProgramOptions(restoreProgramFile, signal, log),
     });

@@ -25,11 +25,13 @@ import {
   areRepositoriesEncrypted,
   logOptions,
   pgbackrestCommand,
+  pgbackrestEnvironment,
   shellCommand,
   shortenPgbackrestError,
   stanzasInInfo,
+  withoutWarnings,
 } from "../../postgres/backup/pgbackrest.ts";
-import { runProgram, serverEnvironment } from "../../system/program.ts";
+import { runProgram } from "../../system/program.ts";
 import { requireMounted } from "../backup/backup-mount.ts";
 import { searchPathOfServer, whyCannotArchiveInto } from "../backup/check-archive-directory.ts";
 import { whyPgbackrestCannotBackUp } from "../backup/pgbackrest-driver.ts";
@@ -327,7 +329,7 @@ class StorageTest {
     const result = await runProgram({
       command: pgbackrestCommand(tool, ...logOptions("off"), ...args),
       environment: {
-        ...serverEnvironment(process.env, dataDirectory),
+        ...pgbackrestEnvironment(process.env, dataDirectory),
         PATH: searchPathOfServer(dataDirectory),
       },
       keepsAllOutput: true,
@@ -335,7 +337,7 @@ class StorageTest {
     });
     if (result.ok) return result.value.stdout.trim();
     // pgBackRest reports a missing file by exit code 1 without a message.
-    if (result.error.exitCode === 1 && result.error.stderr.trim() === "") return "";
+    if (result.error.exitCode === 1 && withoutWarnings(result.error.stderr).trim() === "") return "";
     throw new Error(shortenPgbackrestError(result.error.message));
   }
 }

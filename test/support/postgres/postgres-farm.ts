@@ -56,7 +56,7 @@ import { patientClock, realClock } from "./postgres-clock.ts";
 
 export const CLUSTER_ID = "11111111-2222-4333-8444-555555555555" as ClusterId;
 
-const SUPERVISE = [process.execPath, resolve(import.meta.dir, "postgres-supervise.ts")];
+export const SUPERVISE = [process.execPath, resolve(import.meta.dir, "postgres-supervise.ts")];
 const { name: SYSTEM_USER, gid: SYSTEM_GROUP } = postgresUser();
 const BARE_ENVIRONMENT = { PATH: process.env["PATH"] ?? "" };
 

@@ -257,13 +257,13 @@ const WITH_LATER_PGBACKREST: Runs = [
   ...e2e("restore-ledger", "ready-site", "lost-cluster", "own-stanza", "retention", "backup-types"),
   ...e2e("clone-from-backup", "lost-wal-pgbackrest", "rehearsal-damage", "unsound-backups"),
   ...e2e("production-doctor", "container-logs"),
-  ...filesIn(POSTGRES, "backup/backup-troubles", "backup/storage-trial"),
+  ...filesIn(POSTGRES, "backup/backup-troubles", "backup/pgbackrest-options", "backup/storage-trial"),
 ];
 
 /** Each command that guacamole gives to pgBackRest runs once, and the messages that it reads are provoked. */
 const WITH_NEWEST_PGBACKREST: Runs = [
   ...e2e("backup-types", "own-stanza", "rehearsal-damage", "repository-host"),
-  ...filesIn(POSTGRES, "backup/backup-troubles", "backup/storage-trial"),
+  ...filesIn(POSTGRES, "backup/backup-troubles", "backup/pgbackrest-options", "backup/storage-trial"),
 ];
 
 /** A release of PgBouncer can differ in its settings, its console and its log, and in what it keeps of a client's session. */

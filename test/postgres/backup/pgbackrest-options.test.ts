@@ -1,0 +1,157 @@
+/** The options that a user has given pgBackRest, in its file or in variables, do not disturb guacamole's own calls. */
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { chmodSync, copyFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { stanzaArchiveCommands } from "../../../src/cluster/backup/archive-setting.ts";
+import { restoreSourceOf } from "../../../src/cluster/backup/backup.ts";
+import type { PgBackRest } from "../../../src/cluster/backup/backup-tool.ts";
+import { asSinglePush } from "../../../src/postgres/backup/pgbackrest.ts";
+import { DEBIANS, makeOwned, PGBACKREST } from "../../support/backup/backup-tools.ts";
+import { PostgresFarm, SUPERVISE, type TestServer } from "../../support/postgres/postgres-farm.ts";
+import { until } from "../../support/until.ts";
+
+const OPTIONS = [
+  "job-retry=0",
+  ...["misspelled=y", "log-level-console=off", "log-level-stderr=off", "log-level-file=off"],
+  ...["archive-push-queue-max=1GB", "backup-standby=y", "compress-type=none", "delta=y", "db-include=none"],
+];
+const VARIABLES = ["TYPE=diff", "SET=20200101-000000F", "DRY_RUN=y", "OLDEST=y", "DETAIL_LEVEL=progress"];
+
+describe.skipIf(PGBACKREST.refusal !== null)("with a user's options (needs pgbackrest)", () => {
+  let farm: PostgresFarm;
+  let m1: TestServer;
+  let tool: PgBackRest;
+  let commands: ReturnType<typeof stanzaArchiveCommands>;
+  const place = (...names: readonly string[]) => join(dirname(m1.paths.dataDirectory), ...names);
+  const list = () => m1.backups({ kind: "list-backups", tool });
+  const filesNamed = (name: string) =>
+    readdirSync(place("repository"), { recursive: true, encoding: "utf8" })
+      .filter((path) => path.includes(name))
+      .map((path) => place("repository", path));
+
+  function configure(...archivePushOptions: readonly string[]): void {
+    const paths = [`repo1-path=${place("repository")}`, `lock-path=${place("locks")}`];
+    const lines = ["[global]", ...paths, ...OPTIONS, "[s:archive-push]", ...archivePushOptions, ""];
+    writeFileSync(place("pgbackrest.conf"), lines.join("\n"));
+  }
+
+  async function backUp(operationId: string): Promise<void> {
+    await m1.backups({ kind: "make-backup", tool, member: "m1", operationId });
+    const { problem } = await until("the backup has ended", async () => {
+      const report = await m1.backups({ kind: "list-backups", tool, onlyProgress: true });
+      return report.running === null ? report : null;
+    });
+    expect(problem).toBeNull();
+  }
+
+  async function restoreOldestBackup() {
+    const report = await list();
+    const [source] = report.backups.map((backup) => restoreSourceOf(report, backup));
+    if (source === undefined) throw new Error("there is no backup");
+    const target = { kind: "name", value: "after" } as const;
+    const restoreCommand = commands.restore_command;
+    await m1.restore({ kind: "begin-restore", restore: { target, source, restoreCommand } });
+    const restored = await until("the recovery has ended", async () => {
+      const now = await m1.restore({ kind: "describe-restore", withOutput: true });
+      return now?.phase === "ready" || now?.phase === "failed" ? now : null;
+    });
+    await m1.restore({ kind: "forget-restore" });
+    return restored;
+  }
+
+  async function archiveSegment(): Promise<string> {
+    m1.sql("SELECT pg_create_restore_point('after')");
+    const wal = m1.sql("SELECT pg_walfile_name(pg_switch_wal())");
+    await until(`${wal} is archived`, async () =>
+      m1.sql("SELECT last_archived_wal FROM pg_stat_archiver") === wal ? true : null,
+    );
+    return wal;
+  }
+
+  beforeAll(async () => {
+    farm = await PostgresFarm.create(DEBIANS as NonNullable<typeof DEBIANS>);
+    const archive_command =
+      'pgbackrest --config="$(dirname "$PWD")/pgbackrest.conf" --stanza=s --pg1-path="$PWD" archive-push %p';
+    m1 = await farm.addPrimary("m1", { parameters: { archive_mode: "on", archive_command } });
+    const configFile = place("pgbackrest.conf");
+    tool = { kind: "pgbackrest", program: "pgbackrest", stanza: "s", configFile, repository: null };
+    commands = stanzaArchiveCommands("s", tool);
+    makeOwned(place("repository"));
+    configure();
+    const options = [`--config=${configFile}`, "--stanza=s", `--pg1-path=${m1.paths.dataDirectory}`];
+    m1.runAsOwner(["pgbackrest", ...options, "--no-online", "stanza-create"]);
+    await m1.endSupervisor("SIGKILL");
+    await m1.supervise(["env", ...VARIABLES.map((each) => `PGBACKREST_${each}`), ...SUPERVISE]);
+  });
+  afterAll(() => farm.remove());
+
+  test("a backup is taken, listed and restored", async () => {
+    await backUp("first");
+    await archiveSegment();
+    expect(await restoreOldestBackup()).toMatchObject({ phase: "ready" });
+  });
+
+  test("a restore that fails says why", async () => {
+    for (const file of filesNamed("F/pg_data/PG_VERSION")) rmSync(file);
+    expect(JSON.stringify(await restoreOldestBackup())).toContain("unable to open missing file");
+  });
+
+  test("a backup is really removed", async () => {
+    const names = (await list()).backups.map(({ name }) => name);
+    await backUp("second");
+    const systemIdentifier = m1.sql("SELECT system_identifier FROM pg_control_system()");
+    await m1.answer({ kind: "remove-old", tool, systemIdentifier, step: { kind: "remove-backups", names } });
+    await until("one backup is left", async () => ((await list()).backups.length === 1 ? true : null));
+    expect(names).not.toContain((await list()).backups[0]?.name);
+  });
+
+  test("the trial of a stanza tells a missing file from an error", async () => {
+    const ids = ["0b1e6f0a-5c1d-4c7e-9a55-3f2d8e7b6a41"];
+    const request = { ids, nonce: "one", archiveCommand: commands.archive_command, tool: null };
+    const { storageTrial } = await m1.answer({ kind: "try-storage", step: "seek", ...request });
+    expect(storageTrial.hasFile).toBe(false);
+  });
+
+  test.each([
+    ["the file", ["archive-async=y", "archive-push-queue-max=0"], ""],
+    ["the command", [], " --archive-async --spool-path=/nonexistent --archive-push-queue-max=0"],
+  ])(
+    "a lost WAL file is archived again, with options for the queue in %s",
+    async (_where, lines, options) => {
+      const wal = await archiveSegment();
+      for (const file of filesNamed(wal)) rmSync(file);
+      configure(...lines);
+      const archiveCommand = commands.archive_command.replace(" archive-push", `${options} archive-push`);
+      const request = { wal, archiveCommand, restoreCommand: commands.restore_command, ancestors: [] };
+      const { offered } = await m1.answer({ kind: "offer-wal", ...request }).finally(configure);
+      expect(offered).toBe("same");
+    },
+  );
+
+  test("a file behind a full queue is stored, and not dropped", async () => {
+    const wal = await archiveSegment();
+    for (const file of filesNamed(wal)) rmSync(file);
+    // The queue is beside the file, where PostgreSQL's archiver does not work it off.
+    const queue = makeOwned(join(m1.paths.dataDirectory, "pg_wal", "queue"));
+    copyFileSync(join(m1.paths.dataDirectory, "pg_wal", wal), join(queue, wal));
+    chmodSync(join(queue, wal), 0o644);
+    writeFileSync(join(makeOwned(join(queue, "archive_status")), `${wal}.ready`), "");
+    configure("archive-push-queue-max=0");
+    const { command, environment } = asSinglePush(commands.archive_command);
+    const variables = Object.entries(environment).map((entry) => entry.join("="));
+    const push = (...prefix: readonly string[]) =>
+      m1.runAsOwner([
+        "env",
+        "-C",
+        m1.paths.dataDirectory,
+        ...prefix,
+        "sh",
+        "-c",
+        command.replace("%p", join(queue, wal)),
+      ]);
+    push();
+    expect(filesNamed(wal)).toEqual([]);
+    push(...variables);
+    expect(filesNamed(wal)).toHaveLength(1);
+  });
+});
