@@ -54,6 +54,7 @@ import {
   valueInAutoConf,
   valueInFile,
 } from "../postgres/parameters/auto-conf.ts";
+import { isFipsMode } from "../postgres/parameters/fips-mode.ts";
 import {
   type ConfigPaths,
   forbiddenInAutoConf,
@@ -147,6 +148,7 @@ export class Configuration {
   /** The rules for applications that were last written to `pg_hba.conf`. Undefined if none were. */
   #writtenRules: AccessLines | null | undefined;
   #prefersSyncfs = false;
+  readonly #isFipsMode = isFipsMode(process.env);
   /** The last test of parameters in the queue. Tests run one at a time. */
   #testQueue: Promise<unknown> = Promise.resolve();
 
@@ -665,6 +667,7 @@ export class Configuration {
       major: this.#options.major(),
       keepsOldWal: this.#options.keepsOldWal(),
       prefersSyncfs: this.#prefersSyncfs,
+      isFipsMode: this.#isFipsMode,
       superuserSystemUsers: this.#options.superuserSystemUsers,
     };
   }

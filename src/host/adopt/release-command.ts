@@ -24,6 +24,7 @@ import { guardPointerFileOf, withoutGuard } from "../../postgres/adopt/start-gua
 import { shellArchiveCommands } from "../../postgres/backup/shell-archive.ts";
 import { inspectDataDirectory, majorOfData, unmarkDataDirectory } from "../../postgres/data-directory.ts";
 import { writeDataFile } from "../../postgres/data-files.ts";
+import { isFipsMode } from "../../postgres/parameters/fips-mode.ts";
 import { installationOf } from "../../postgres/versions.ts";
 import { storePaths } from "../../store/marker.ts";
 import { inspectStore } from "../../store/recover.ts";
@@ -173,7 +174,7 @@ function releaseFiles(settings: ManagedSettings, paths: StatePaths, binDirectory
   const text = renderReleasedConf(
     withoutGuacamoleProgram(settings),
     baseSettingsOf(paths, defaultPaths.configFile),
-    configPaths,
+    { ...configPaths, isFipsMode: isFipsMode(process.env) },
   );
   saveOriginal(defaultPaths.configFile);
   if (former.debian === null) writeDataFile(defaultPaths.configFile, text, defaultPaths.configFile);

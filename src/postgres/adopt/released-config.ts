@@ -5,7 +5,7 @@ import type { CredentialFiles } from "../conninfo.ts";
 import { ownedSettingsIn, withoutOwnedSettings } from "../parameters/auto-conf.ts";
 import {
   type ConfigPaths,
-  DEFAULTS,
+  defaultsOnHost,
   managedParameterValues,
   quoteSetting,
   sortedParameters,
@@ -109,10 +109,11 @@ export function renderReleasedConf(settings: ManagedSettings, base: string, path
   const isImplied = (name: string) =>
     name === "data_directory" ||
     (["hba_file", "ident_file"].includes(name) && dirname(paths.hbaFile) === paths.dataDirectory);
-  const namesInBase = ownedSettingsIn(base, new Set(DEFAULTS.map(([name]) => name)));
+  const defaults = defaultsOnHost(paths);
+  const namesInBase = ownedSettingsIn(base, new Set(defaults.map(([name]) => name)));
   return [
     "# Defaults of guacamole.",
-    ...DEFAULTS.filter(([name]) => !namesSetLater.has(name) && !namesInBase.includes(name)).map(renderLine),
+    ...defaults.filter(([name]) => !namesSetLater.has(name) && !namesInBase.includes(name)).map(renderLine),
     "",
     withoutOwnedSettings(base, namesSetLater).trimEnd(),
     "",

@@ -1,5 +1,5 @@
 /** The SQL procedures that find the users' code which a load runs. */
-import { LOAD_SCHEMA } from "./load-procedures.ts";
+import { fingerprintOf, LOAD_SCHEMA } from "./load-procedures.ts";
 
 /** Objects with a lower OID were created by `initdb`. */
 export const FIRST_NORMAL_OID = 16_384;
@@ -56,7 +56,7 @@ CREATE FUNCTION ${LOAD_SCHEMA}.computed_in(target oid) RETURNS TABLE (name text,
 -- Returns a fingerprint of each thing that the copy's check of a table's indexes rests on, and that the load takes from the cluster.
 -- The superuser's session hands its own custom settings on to the owner.
 CREATE FUNCTION ${LOAD_SCHEMA}.premises_of(target oid) RETURNS jsonb LANGUAGE sql SET timezone = 'UTC' AS $$
-  SELECT coalesce(jsonb_object_agg(premise, md5(state)), '{}')
+  SELECT coalesce(jsonb_object_agg(premise, ${fingerprintOf("state")}), '{}')
   FROM ${LOAD_SCHEMA}.computed_in(target), unnest(functions) AS called, pg_class, pg_get_userbyid(relowner) AS owner, LATERAL (
     VALUES (format('%s in %s', called, name), pg_get_functiondef(called) || ${LOAD_SCHEMA}.may_get_path(called, owner)),
       ('the owner', owner::text), ('the search path', ${LOAD_SCHEMA}.path_for(owner, relnamespace))

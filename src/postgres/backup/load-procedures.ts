@@ -15,9 +15,18 @@ export const CONFLICT_HINT = `To list all conflicts, run the line again with ${L
 /** The hint for a refusal that has no other way out. */
 export const SIDE_TABLES_HINT = "Repair by hand from side-tables.sh.";
 
+/**
+ * Returns an SQL expression for the fingerprint of a text. It does without `md5()`, which fails in FIPS mode.
+ * The text is not converted, because it may not be valid in any other encoding.
+ */
+export function fingerprintOf(textExpression: string): string {
+  return `encode(sha256(convert_to(${textExpression}, getdatabaseencoding())), 'hex')`;
+}
+
 /** An SQL expression for the columns of a row of `pg_class`, whose value changes whenever they do. */
-export const COLUMNS_FINGERPRINT = `md5(ARRAY(SELECT (attnum, attname, atttypid, atttypmod, attgenerated) FROM pg_attribute
-    WHERE attrelid = pg_class.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum)::text)`;
+export const COLUMNS_FINGERPRINT =
+  fingerprintOf(`ARRAY(SELECT (attnum, attname, atttypid, atttypmod, attgenerated) FROM pg_attribute
+    WHERE attrelid = pg_class.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum)::text`);
 
 /** Returns a query for the statements that take back all that others than its owner may do in a schema. */
 function revocationsOn(nameExpression: string): string {

@@ -53,6 +53,8 @@ export interface ConfigPaths {
    * each file.
    */
   readonly prefersSyncfs?: boolean;
+  /** True if the host's OpenSSL is in FIPS mode. Absent means false. */
+  readonly isFipsMode?: boolean;
   /**
    * The included file that raises `wal_keep_size` for other members, and is empty otherwise. Absent for a
    * server that does not belong to a member.
@@ -293,6 +295,14 @@ export const DEFAULTS: readonly (readonly [string, string])[] = [
   ["password_encryption", "scram-sha-256"],
 ];
 
+/**
+ * Returns `DEFAULTS` with those that this host needs. From PostgreSQL 18 on, the default of `ssl_groups` also
+ * names X25519, and the server does not start with TLS if FIPS mode forbids that group.
+ */
+export function defaultsOnHost({ major, isFipsMode }: ConfigPaths): typeof DEFAULTS {
+  return isFipsMode === true && major >= 18 ? [...DEFAULTS, ["ssl_groups", "prime256v1"]] : DEFAULTS;
+}
+
 /** Returns the value of every parameter that guacamole manages, by lower-case name. */
 export function managedParameterValues(
   settings: ManagedSettings,
@@ -335,7 +345,7 @@ export function renderPostgresqlConf(settings: ManagedSettings, paths: ConfigPat
     "# Written by guacamole. Changes made here are lost: use the API, or the base file that is included below.",
     "",
     "# Defaults: the base file may change them.",
-    ...DEFAULTS.map(renderLine),
+    ...defaultsOnHost(paths).map(renderLine),
     ...include(paths.walBuffersFile),
     ...(paths.prefersSyncfs === true ? [renderLine(["recovery_init_sync_method", "syncfs"])] : []),
     "",

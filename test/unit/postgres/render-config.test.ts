@@ -51,6 +51,14 @@ const PLACES: ConfigPaths = {
 const conf = (changes: Partial<ManagedSettings> = {}, places = PLACES): string =>
   renderPostgresqlConf({ ...SETTINGS, ...changes }, places);
 
+test("in FIPS mode, PostgreSQL 18 gets a default without X25519, which the base file can override", () => {
+  expect(conf({}, { ...PLACES, major: 18, isFipsMode: true })).toMatch(
+    /^ssl_groups = 'prime256v1'$.*^include_if_exists/ms,
+  );
+  expect(conf({}, { ...PLACES, major: 17, isFipsMode: true })).not.toContain("ssl_groups");
+  expect(conf({}, { ...PLACES, major: 18 })).not.toContain("ssl_groups");
+});
+
 describe("the parameters of the spec", () => {
   const wanted = { ...SETTINGS, parameters: { work_mem: "64MB", "app.motto": "it's\\me", fsync: "off" } };
 
