@@ -33,8 +33,9 @@ cryptoProvider.set(crypto);
 
 /** The algorithm of all keys that guacamole creates in this file, and of the CA's signatures. */
 export const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
-const HOUR_MS = 3_600_000;
-const YEAR_MS = 365 * 24 * HOUR_MS;
+const YEAR_MS = 365 * 24 * 3_600_000;
+/** Certificates are valid from 1970, so that a host whose clock is behind, or was reset, accepts them. */
+const VALID_FROM = new Date(0);
 const AUTHORITY_NAME = "guacamole-authority";
 
 /** A certificate and its private key. */
@@ -79,7 +80,7 @@ export async function createAuthority(
     serialNumber: serial,
     subject,
     issuer: subject,
-    notBefore: new Date(formerCertificate?.notBeforeMs ?? wallMs - HOUR_MS),
+    notBefore: VALID_FROM,
     notAfter: new Date(Math.max(wallMs + 10 * YEAR_MS, formerCertificate?.notAfterMs ?? 0)),
     signingKey: keys.privateKey,
     publicKey: keys.publicKey,
@@ -129,16 +130,20 @@ async function createRequestWithKeys(keys: CryptoKeyPair, commonName: string): P
  * certificate's subject comes only from `subject`. The request supplies only the public key.
  *
  * Returns an error if the request cannot be read, or is not signed with the key that it contains.
+ *
+ * @param atLeastUntilMs extends the year, if it is later.
  */
 export async function signMemberRequest(
   authority: CertificateAuthority,
   csrPem: string,
   subject: MemberSubject,
   wallMs: number,
+  atLeastUntilMs = 0,
 ): Promise<Result<string, string>> {
   const publicKey = await keyOfRequest(csrPem);
+  const untilMs = Math.max(wallMs + YEAR_MS, atLeastUntilMs);
   return publicKey.ok
-    ? ok(await signMemberCertificate(authority, publicKey.value, subject, wallMs + YEAR_MS))
+    ? ok(await signMemberCertificate(authority, publicKey.value, subject, untilMs))
     : publicKey;
 }
 
@@ -224,7 +229,7 @@ export async function createSelfSignedCertificate(
     serialNumber: randomSerialNumber(),
     subject,
     issuer: subject,
-    notBefore: new Date(wallMs - HOUR_MS),
+    notBefore: VALID_FROM,
     notAfter: new Date(wallMs + YEAR_MS),
     signingKey: keys.privateKey,
     publicKey: keys.publicKey,

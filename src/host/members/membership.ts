@@ -178,7 +178,13 @@ export async function admitMember(
   const memberId = newId() as MemberId;
   const { authority, clusterId, name: clusterName } = consensus.state;
   const subject = { memberId, name: request.name, hosts: request.hosts, clusterId };
-  const signed = await signMemberRequest(authority, request.csrPem, subject, clock.wallMs());
+  // If this host's clock is far behind, a year from now may already be over for the other hosts. So the new
+  // certificate lasts at least as long as those of the present members.
+  const latestEndMs = Math.max(
+    0,
+    ...[...consensus.observations.values()].map(({ status }) => status.certificates?.memberEndsAtMs ?? 0),
+  );
+  const signed = await signMemberRequest(authority, request.csrPem, subject, clock.wallMs(), latestEndMs);
   if (!signed.ok) return err(refusal(422, "invalid-request", signed.error));
   const member: Member = {
     id: memberId,

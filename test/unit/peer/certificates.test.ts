@@ -140,6 +140,26 @@ test("a certificate of another CA is distinguished from one of the cluster's", a
   expect(isSignedBy(certificatePem, other.certificatePem)).toBe(false);
 });
 
+test("OpenSSL accepts every certificate on a host whose clock was reset to 1970", async () => {
+  const { authority, privateKeyPem, certificatePem } = await signed();
+  const subject = { memberId: M1, name: "m_1", hosts: [] };
+  const renewed = await renewMemberCertificate(authority, { certificatePem, privateKeyPem }, subject, NOW);
+  const selfSigned = (await createSelfSignedCertificate("m_1", [], NOW)).certificatePem;
+  const directory = mkdtempSync(join(tmpdir(), "guacamole-certificates-"));
+  try {
+    writeFileSync(join(directory, "ca.pem"), authority.certificatePem + selfSigned);
+    for (const pem of [certificatePem, renewed, selfSigned]) {
+      writeFileSync(join(directory, "it.pem"), pem);
+      expect(openssl(directory, "verify", "-attime", "1", "-CAfile", "ca.pem", "it.pem")).toBe(
+        "it.pem: OK\n",
+      );
+      expect(readCertificate(pem).notBeforeMs).toBe(0);
+    }
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+});
+
 test("a new CA is valid whenever the old one was, has its own name, and both are distinguished", async () => {
   const { authority, csrPem, certificatePem } = await signed();
   const before = readCertificate(authority.certificatePem);
