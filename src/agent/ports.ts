@@ -30,6 +30,7 @@ import type { DatabaseContentsRequest, DatabaseSpec } from "../cluster/roles/dec
 import type { PrimaryChange } from "../decision/failover/primary-changes.ts";
 import type { Action } from "../decision/plan.ts";
 import type { ServedRole } from "../decision/served-role.ts";
+import type { StandbyLimits } from "../postgres/parameters/standby-limits.ts";
 import type { SupervisorRequester } from "../supervisor/socket/ask.ts";
 import type { SupervisorEvent } from "../supervisor/socket/protocol.ts";
 import type { DrainAction } from "./pooler/drain-poolers.ts";
@@ -86,6 +87,11 @@ export interface ProbePort {
    * Opens a test connection and, on a primary that writes nothing else, writes a little WAL. Never rejects.
    */
   check(question: HealthCheckRequest, deadlineMs: number): Promise<CheckResult>;
+  /**
+   * Reads the standby limits with which the server runs, without a session. Resolves with null if that fails.
+   * If this method is absent, only a check reads them.
+   */
+  runningLimits?(deadlineMs: number): Promise<StandbyLimits | null>;
 }
 
 /**

@@ -45,6 +45,7 @@ import type { Ancestor, TimelineEpoch } from "./safety/timelines.ts";
 import type { LinkStatus, RivalSite } from "./site/link.ts";
 import type { ReadinessStatus } from "./site/readiness-results.ts";
 import type { SourceStatus } from "./site/standby-cluster.ts";
+import type { ConnectionFailures } from "./status/connection-failures.ts";
 import type { ConnectionShortages } from "./status/connection-shortage.ts";
 import type { DatabasesStatus } from "./status/database-problems.ts";
 import type { LowDisk } from "./status/disk-space.ts";
@@ -162,6 +163,11 @@ export interface MemberStatus
   /** The parameters with a pending restart. Absent if none are known. */
   readonly pendingRestart?: readonly string[];
   /**
+   * True if the server admits no superuser, so that `pendingRestart` is current only for the parameters of
+   * `limits`.
+   */
+  readonly isPendingRestartPartial?: true;
+  /**
    * The settings in the host's configuration file that have no effect, each as a clause about the member that
    * gives the reason. Absent if all settings are in effect.
    */
@@ -171,6 +177,8 @@ export interface MemberStatus
    * there are none.
    */
   readonly keysInData?: readonly string[];
+  /** Why this member cannot connect to other members. Absent if no connection fails. */
+  readonly connectionFailures?: ConnectionFailures;
   /** The directory with the logs of PostgreSQL and the pooler. Witnesses omit it. */
   readonly stateDirectory?: string;
   /**
@@ -455,6 +463,8 @@ export interface DeclaredObjectsStatus {
    * data. Absent if there are none.
    */
   readonly pausedSubscriptions?: readonly SubscriptionRef[];
+  /** The declared logical slots that the primary once had or should have had, and lacks. Absent if there are none. */
+  readonly missingSlots?: readonly string[];
   /** The first few problems with subscriptions. Absent if there are none. */
   readonly subscriptionTroubles?: readonly SubscriptionProblem[];
   /**

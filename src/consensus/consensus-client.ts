@@ -20,6 +20,7 @@ import type {
 import type { RunningFormerMember } from "../cluster/members/former-clusters.ts";
 import type { MemberStatus, Observation } from "../cluster/observation.ts";
 import { type ClusterState, memberName } from "../cluster/state.ts";
+import type { ConnectionFailures } from "../cluster/status/connection-failures.ts";
 import { type KnownAddresses, knownAddresses, setKnownAddresses } from "../peer/known-addresses.ts";
 import type { PeerCredentials } from "../peer/transport-options.ts";
 import { applyStateDelta } from "./state-delta.ts";
@@ -74,6 +75,8 @@ export interface MemberConsensus extends Consensus {
    * contact with them.
    */
   readonly formerMembers: readonly RunningFormerMember[];
+  /** Null while no connection to another member fails. */
+  readonly connectionFailures: ConnectionFailures | null;
   /**
    * The id of the newest event that was in this member's store before this process had contact with any other
    * member. 0 if there was no event.
@@ -125,6 +128,7 @@ interface PendingRequest {
 
 class ConsensusClient implements MemberConsensus {
   formerMembers: readonly RunningFormerMember[] = [];
+  connectionFailures: ConnectionFailures | null = null;
   eventIdAtStart = 0;
   readonly #options: ConsensusOptions;
   readonly #worker: Worker;
@@ -405,6 +409,9 @@ class ConsensusClient implements MemberConsensus {
         return;
       case "formers":
         this.formerMembers = message.formers;
+        return;
+      case "connection-failures":
+        this.connectionFailures = Object.keys(message.failures).length === 0 ? null : message.failures;
         return;
       case "removed":
         this.#fatal(EXIT_REMOVED, message.message);

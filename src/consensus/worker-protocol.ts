@@ -17,6 +17,7 @@ import type {
 } from "../cluster/consensus.ts";
 import type { RunningFormerMember } from "../cluster/members/former-clusters.ts";
 import type { MemberStatus, Observation } from "../cluster/observation.ts";
+import type { ConnectionFailures } from "../cluster/status/connection-failures.ts";
 import type { KnownAddresses } from "../peer/known-addresses.ts";
 import type { PeerCredentials } from "../peer/transport-options.ts";
 import type { EngineLimits } from "../raft/engine/limits.ts";
@@ -118,6 +119,8 @@ export type FromWorker =
     }
   /** The list of running members of former clusters, from which this cluster was recovered, has changed. */
   | { readonly type: "formers"; readonly formers: readonly RunningFormerMember[] }
+  /** The reasons why connections to other members fail have changed. */
+  | { readonly type: "connection-failures"; readonly failures: ConnectionFailures }
   /**
    * This member was removed, a recovery has replaced its cluster, or its host is a copy or was restored from
    * a snapshot. The member must exit, and must not be restarted.

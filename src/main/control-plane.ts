@@ -247,6 +247,7 @@ async function startLoops(
       ...sideLoops.reports(memberLoop.status),
       {
         formerMembers: consensus.formerMembers.length === 0 ? null : consensus.formerMembers,
+        connectionFailures: consensus.connectionFailures,
         supervisor: supervisor?.status,
         notInForce: unappliedHostSettings(config, host),
         stateDirectory,

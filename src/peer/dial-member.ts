@@ -6,6 +6,7 @@
 import type { ClusterId, MemberId } from "../base/ids.ts";
 import { err, type Result } from "../base/result.ts";
 import { memberIdOf } from "../cluster/identity/common-name.ts";
+import { CERTIFICATE_PROBABLY_REFUSED } from "../cluster/status/connection-failures.ts";
 import { parseAddress } from "./address.ts";
 import { Connection, type ConnectionEvents, type ConnectionLimits } from "./connection.ts";
 import { type ForeignMember, foreignMemberOf } from "./foreign-member.ts";
@@ -105,7 +106,8 @@ export function dialMember(options: DialOptions): () => void {
       },
       onClose: (closed, reason) => {
         if (isOpen) events.onClosed(closed, reason);
-        else if (reason !== null) finishAttempt(reason);
+        else if (reason !== null)
+          finishAttempt(socket.wasClosedByPeer ? CERTIFICATE_PROBABLY_REFUSED : reason);
       },
     };
     connection = new Connection(socket, id, hello, connectionEvents, limits);

@@ -51,6 +51,8 @@ export interface PeerLink {
    * member does not fill the log.
    */
   readonly loggedFailures: Set<string>;
+  /** Why the latest attempt failed, or the connection closed. Null while the connection works. */
+  failure: string | null;
 }
 
 /**
@@ -85,5 +87,6 @@ export function newPeerLink(peer: PeerAddress, isDiscovered: boolean): PeerLink 
     isConnected: false,
     isIncomingLost: false,
     loggedFailures: new Set(),
+    failure: null,
   };
 }

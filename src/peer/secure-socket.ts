@@ -37,6 +37,7 @@ export class SecureSocket {
   #events: SecureEvents | null = null;
   #unsentChunks: Uint8Array[] = [];
   #isClosed = false;
+  #wasClosedByPeer = false;
 
   constructor(raw: RawSocket) {
     this.#raw = raw;
@@ -45,6 +46,11 @@ export class SecureSocket {
 
   get isClosed(): boolean {
     return this.#isClosed;
+  }
+
+  /** True if the connection was closed or reset, and not by this side. */
+  get wasClosedByPeer(): boolean {
+    return this.#wasClosedByPeer;
   }
 
   /** True if written bytes are still buffered, because the peer has not read enough. */
@@ -110,6 +116,7 @@ export class SecureSocket {
 
   handleClose(error: Error | undefined): void {
     if (this.#isClosed) return;
+    this.#wasClosedByPeer = true;
     this.destroy();
     this.#events?.onClose(error?.message ?? CLOSED_BY_PEER);
   }
@@ -260,6 +267,14 @@ function explainUnverified(error: Error | null): string {
     : message;
 }
 
+/** Adds the error's code, because Bun says only "Failed to connect", whatever the cause. */
+function explainFailedConnect(error: unknown): string {
+  const message = messageOf(error);
+  const code = error instanceof Error && "code" in error ? String(error.code) : "";
+  if (code === "ECONNREFUSED") return "connection refused";
+  return message.includes(code) ? message : `${message} (${code})`;
+}
+
 /**
  * The interval between additional TCP connection attempts. The kernel retransmits an unanswered SYN only
  * after a second or more.
@@ -297,7 +312,7 @@ export function dialSecurely(
   const failToConnect = (hostname: string, error: unknown): void => {
     if (raw !== null || isSettled || !candidates.includes(hostname)) return;
     candidates.splice(candidates.indexOf(hostname), 1);
-    if (candidates.length === 0) fail(messageOf(error));
+    if (candidates.length === 0) fail(explainFailedConnect(error));
     else startConnection();
   };
   const optionsFor = (hostname: string): Bun.TCPSocketConnectOptions<SecureSocket> => ({

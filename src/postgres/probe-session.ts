@@ -27,6 +27,7 @@ import {
   type ServerCheckRow,
   type SettingsRow,
 } from "./parameters/settings-query.ts";
+import type { StandbyLimits } from "./parameters/standby-limits.ts";
 import { MONITOR_PROBE_QUERY, PROBE_QUERY, type ProbeRow, TEST_WRITE_STATEMENTS } from "./probe-query.ts";
 import { type IdentifySystemRow, parseProbeRow, parseReplicationProbe } from "./probe-row.ts";
 import { superuserSessionSettings } from "./session-settings.ts";
@@ -178,26 +179,27 @@ export type DeadlineExtension = () => Promise<number>;
 
 const TIMED_OUT = Symbol("late");
 
+/** Runs a command of the replication protocol, and returns its rows. */
+type ReplicationCommand = <Row>(command: string) => Promise<Row[]>;
+
 /**
- * Probes the server over a physical replication connection, which needs no database. It logs in as the
- * replication role, or else as the superuser. Returns null if both are refused, or the server does not
- * answer.
+ * Runs `read` over a physical replication connection, which needs no database and does not count against
+ * `max_connections`. It logs in as the replication role, or else as the superuser. Returns null if both are
+ * refused, or the server does not answer.
  */
-export async function probeOverReplication(
+async function readOverReplication<T>(
   options: ProbeTarget,
   untilMs: number,
-): Promise<ReplicationProbeResult | null> {
+  read: (ask: ReplicationCommand) => Promise<T | null>,
+): Promise<T | null> {
   for (const user of [REPLICATION_ROLE, SUPERUSER]) {
     const target = { ...options, user, database: "postgres" };
     const sql = openSession(target, { idleTimeout: 5, settings: { replication: "true" } });
     try {
-      const ask = <T>(command: string) =>
-        byDeadline(options.clock, untilMs, sql.unsafe<T[]>(command).simple());
-      const [system] = await ask<IdentifySystemRow>("IDENTIFY_SYSTEM");
-      const [recovery] = await ask<{ in_hot_standby: string }>("SHOW in_hot_standby");
-      const [syncNames] = await ask<{ synchronous_standby_names: string }>("SHOW synchronous_standby_names");
-      if (system !== undefined && recovery !== undefined && syncNames !== undefined)
-        return parseReplicationProbe(system, recovery.in_hot_standby, syncNames.synchronous_standby_names);
+      const result = await read(<Row>(command: string) =>
+        byDeadline(options.clock, untilMs, sql.unsafe<Row[]>(command).simple()),
+      );
+      if (result !== null) return result;
     } catch (error) {
       if (!isServerAnswer(error)) return null;
     } finally {
@@ -205,6 +207,37 @@ export async function probeOverReplication(
     }
   }
   return null;
+}
+
+/** Probes the server over a replication connection. Returns null if it gets none. */
+export function probeOverReplication(
+  options: ProbeTarget,
+  untilMs: number,
+): Promise<ReplicationProbeResult | null> {
+  return readOverReplication(options, untilMs, async (ask) => {
+    const [system] = await ask<IdentifySystemRow>("IDENTIFY_SYSTEM");
+    const [recovery] = await ask<{ in_hot_standby: string }>("SHOW in_hot_standby");
+    const [syncNames] = await ask<{ synchronous_standby_names: string }>("SHOW synchronous_standby_names");
+    return system !== undefined && recovery !== undefined && syncNames !== undefined
+      ? parseReplicationProbe(system, recovery.in_hot_standby, syncNames.synchronous_standby_names)
+      : null;
+  });
+}
+
+/**
+ * Reads the standby limits with which the server runs, over a replication connection. Returns null if it gets
+ * none. The control file would not do, because on a standby it has the primary's values.
+ */
+export function readRunningLimits(options: ProbeTarget, untilMs: number): Promise<StandbyLimits | null> {
+  return readOverReplication(options, untilMs, async (ask) => {
+    const limits: Record<string, number> = {};
+    for (const name of STANDBY_LIMITS) {
+      const [row] = await ask<Record<string, string>>(`SHOW ${name}`);
+      if (row === undefined) return null;
+      limits[name] = Number(row[name]);
+    }
+    return limits as StandbyLimits;
+  });
 }
 
 /**

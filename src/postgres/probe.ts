@@ -47,6 +47,7 @@ import {
 } from "./login-fallbacks.ts";
 import { PASSWORD_MISMATCH_QUERY, passwordStatements, VERIFIER_QUERY } from "./member-password.ts";
 import { ARCHIVER_QUERY, type ArchiverRow } from "./parameters/settings-query.ts";
+import type { StandbyLimits } from "./parameters/standby-limits.ts";
 import { WAL_KEEP_SIZE_QUERY } from "./parameters/wal-keep-size-query.ts";
 import {
   CONNECTION_CHECK_QUERY,
@@ -71,6 +72,7 @@ import {
   probeOverReplication,
   probeOverSession,
   readPendingRestart,
+  readRunningLimits,
   readSettings,
   requireStatsPrivilege,
   runTestWrite,
@@ -766,6 +768,11 @@ export class Probe {
   ): Promise<Omit<ServerSettings, "takenOut" | "rewritten">> {
     requireLoginsUnblocked(this.home);
     return readSettings(this.#options, this.home, names, this.#options.clock.nowMs() + deadlineMs);
+  }
+
+  /** Reads the standby limits with which the server runs, without a session. Null if that fails. */
+  runningLimits(deadlineMs: number): Promise<StandbyLimits | null> {
+    return readRunningLimits(this.#options, this.#options.clock.nowMs() + deadlineMs);
   }
 
   async close(): Promise<void> {

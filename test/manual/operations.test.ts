@@ -36,7 +36,7 @@ describeManual(import.meta.path, {}, (part) => {
       return (
         reign?.cohort.standbys.length === 1 &&
         codes.includes("no-failover") &&
-        codes.includes("member-unreachable")
+        warnings.some(({ code, text }) => code === "member-unreachable" && text.includes("failed: "))
       );
     });
     await page.session("member-down", story.hosts, { varying: [REASON] });

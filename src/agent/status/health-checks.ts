@@ -17,8 +17,10 @@ import {
   type MemberStatus,
   type PostgresStatus,
   type PostmasterState,
+  type SharedLimitValues,
   type StandbyStatus,
 } from "../../cluster/observation.ts";
+import { isStandbyLimit, STANDBY_LIMITS } from "../../cluster/parameters/parameter-rules.ts";
 import type { ChangeIndicators, CheckResult, HealthCheckRequest } from "../../cluster/probed-server.ts";
 import type { LockWait } from "../../cluster/status/obstacles.ts";
 import type { LastingRefusal, Refusal } from "../../cluster/status/refusal.ts";
@@ -82,7 +84,14 @@ interface IdleProbe {
  */
 type CheckFindings = Pick<
   MemberStatus,
-  "pendingRestart" | "limits" | "idleSlots" | "lostSlots" | "readOnly" | "archiveFailure" | "entry"
+  | "pendingRestart"
+  | "isPendingRestartPartial"
+  | "limits"
+  | "idleSlots"
+  | "lostSlots"
+  | "readOnly"
+  | "archiveFailure"
+  | "entry"
 >;
 
 /** The callbacks for resolving a deadlock on a primary whose logins wait for a lock. */
@@ -117,7 +126,9 @@ export class HealthChecks {
   readonly #onChange: () => void;
   readonly #deadlockCallbacks: LoginDeadlockCallbacks | null;
   readonly #waitedMs: () => number;
+  readonly #readLimitsWithoutSession: () => Promise<SharedLimitValues | null>;
   #isChecking = false;
+  #isReadingLimits = false;
   #wasUp = false;
   #wasStandby = false;
   #updatedAtMs = Number.POSITIVE_INFINITY;
@@ -128,7 +139,7 @@ export class HealthChecks {
   #failureDetail: string | null = null;
   #lockWait: LockWait | undefined;
   /** The latest value of each field of the checks' results. */
-  #latestResultFields: Partial<CheckResult> = {};
+  #latestResultFields: Partial<CheckResult> & { readonly isPendingRestartPartial?: boolean } = {};
   #currentRefusal: (Omit<LastingRefusal, "forMs"> & { readonly sinceMs: number }) | null = null;
   #lastAcceptedLogin: { readonly atMs: number; readonly replayedLsn: Lsn } | null = null;
   #replayStall: { readonly lsn: Lsn; readonly sinceMs: number } | null = null;
@@ -144,6 +155,7 @@ export class HealthChecks {
   /**
    * @param onChange is called when something starts to fail, or works again.
    * @param waitedMs returns for how long the member has waited for a processor, in total.
+   * @param readLimitsWithoutSession is used while the server admits no superuser.
    */
   constructor(
     probe: ProbePort,
@@ -151,7 +163,9 @@ export class HealthChecks {
     onChange: () => void,
     locks: LoginDeadlockCallbacks | null = null,
     waitedMs = () => 0,
+    readLimitsWithoutSession = (): Promise<SharedLimitValues | null> => Promise.resolve(null),
   ) {
+    this.#readLimitsWithoutSession = readLimitsWithoutSession;
     this.#waitedMs = waitedMs;
     this.#deadlockCallbacks = locks;
     this.#probe = probe;
@@ -162,6 +176,7 @@ export class HealthChecks {
   get findings(): CheckFindings {
     const {
       pendingRestart = [],
+      isPendingRestartPartial = false,
       limits,
       idleSlots = [],
       lostSlots = [],
@@ -176,6 +191,7 @@ export class HealthChecks {
       ...(archiveFailure === null ? {} : { archiveFailure }),
       ...(entry === null ? {} : { entry }),
       ...(pendingRestart.length === 0 ? {} : { pendingRestart }),
+      ...(isPendingRestartPartial ? { isPendingRestartPartial } : {}),
       ...(limits === undefined ? {} : { limits }),
     };
   }
@@ -354,10 +370,12 @@ export class HealthChecks {
       // charged to the server.
       const startedAtMs = Math.max(nowMs, this.#clock.nowMs() - PROCESS_PAUSE_MS);
       if (instance !== this.#serverInstance) return;
-      // The parameters could not be read, so the next check reads them. On an idle host the next reading
-      // would otherwise be minutes away.
-      if (dueQuestion.withParameters && result.connection === "works" && result.limits === undefined)
-        this.#pendingParameterReads ||= 1;
+      if (dueQuestion.withParameters && result.limits === undefined) {
+        if ((result.entry ?? result.refusal) != null) void this.#refreshLimits();
+        // The parameters could not be read, so the next check reads them. On an idle host the next reading
+        // would otherwise be minutes away.
+        else if (result.connection === "works") this.#pendingParameterReads ||= 1;
+      }
       this.#diskImpairment.recordTest(result, startedAtMs);
       const { isAdmitted, clients: _clients, ...rest } = result;
       if (isAdmitted === true)
@@ -367,6 +385,28 @@ export class HealthChecks {
     });
   }
 
+  /** Reads the limits without a session. This runs beside the checks, so that it delays none of them. */
+  async #refreshLimits(): Promise<void> {
+    if (this.#isReadingLimits) return;
+    this.#isReadingLimits = true;
+    const instance = this.#serverInstance;
+    const limits = await this.#readLimitsWithoutSession();
+    this.#isReadingLimits = false;
+    const { pendingRestart: earlierNames = [], entry, refusal } = this.#latestResultFields;
+    if (limits === null || instance !== this.#serverInstance || (entry ?? refusal) == null) return;
+    const pendingRestart = [
+      ...earlierNames.filter((name) => !isStandbyLimit(name)),
+      ...STANDBY_LIMITS.filter((name) => limits[name].wanted !== limits[name].running),
+    ].sort();
+    this.#latestResultFields = {
+      ...this.#latestResultFields,
+      limits,
+      pendingRestart,
+      isPendingRestartPartial: true,
+    };
+    this.#onChange();
+  }
+
   /** Records the result of a check. A failure is dated from the start of the check. */
   #recordResult({ connection, write, detail, lockWait, ...answers }: CheckResult, started: Moment): void {
     const previousSummary = this.#resultSummary;
@@ -374,7 +414,8 @@ export class HealthChecks {
     this.#writeFailingSince = write === "failed" ? (this.#writeFailingSince ?? started) : null;
     this.#failureDetail = detail;
     this.#lockWait = lockWait;
-    this.#latestResultFields = { ...this.#latestResultFields, ...answers };
+    const completeness = answers.limits === undefined ? {} : { isPendingRestartPartial: false };
+    this.#latestResultFields = { ...this.#latestResultFields, ...answers, ...completeness };
     if (previousSummary !== this.#resultSummary) this.#onChange();
   }
 

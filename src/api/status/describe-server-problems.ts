@@ -28,8 +28,8 @@ const REFUSAL_HINTS: Readonly<
     "Create that directory, owned by PostgreSQL's user. guacamole then restarts PostgreSQL or fails over.",
   fault: (name, snapshot, id) =>
     `See ${logPathOf(snapshot, id)} on ${name}. Repair the host and run 'guacamole member restart ${name}'. If files of a standby's data are damaged: 'guacamole member reinit ${name}'.`,
-  full: (_name, snapshot, id) =>
-    `A failover would not help. ${adviseOnSessions(snapshot, id, "the limit named in the warning")}`,
+  full: (name, snapshot, id) =>
+    `A failover would not help. ${adviseOnSessions(snapshot, id, "the limit named in the warning")} If no superuser can log in either, stop the application, or run 'guacamole config set NAME=VALUE --restart' or 'guacamole member restart ${name}'. Neither needs a session.`,
   stopping: (name) =>
     `Somebody began a smart shutdown on ${name}, which waits for the open sessions. 'guacamole member restart ${name}' ends them.`,
 };

@@ -21,6 +21,7 @@ import type { ExplainedLoss } from "../../decision/failover/explain.ts";
 import { predictLoss, predictPrimaryLoss } from "../../decision/failover/prediction.ts";
 import { voterOfPair } from "../../decision/members/pair.ts";
 import { REASONS } from "../../decision/reasons.ts";
+import { quoteConnectionFailures } from "./describe-connection-failures.ts";
 import type { Warning } from "./warning.ts";
 
 /**
@@ -125,22 +126,31 @@ function describePair(
 }
 
 export function describeUnreachableMembers(snapshot: ClusterSnapshot): Warning[] {
-  return unreachableMembers(snapshot).map((member) => ({
-    code: "member-unreachable",
-    member: member.name,
-    text: `The member ${member.name} cannot be reached.`,
-    hint: hintForUnreachable(snapshot, member),
-  }));
+  const { raft, selfId } = snapshot;
+  return unreachableMembers(snapshot).map((member) => {
+    // Members learn of each other through the leader, so its connection is the one that counts.
+    const observerId = raft.leaderId === null || raft.leaderId === member.id ? selfId : raft.leaderId;
+    const { quote, clockHint } = quoteConnectionFailures(snapshot, observerId, [member]);
+    return {
+      code: "member-unreachable",
+      member: member.name,
+      text: `The member ${member.name} cannot be reached.${quote}`,
+      // A member that takes part in a TLS handshake is neither down nor cut off.
+      hint: clockHint.trimEnd() || hintForUnreachable(snapshot, member, observerId),
+    };
+  });
 }
 
 /**
  * Advises on a silent member, which looks the same whether it is down or cut off. A replacement is offered
  * only if a leader could carry it out, and nothing shows that the member's server still runs.
  */
-function hintForUnreachable(snapshot: ClusterSnapshot, { id, name, peerAddress }: Member): string {
-  const { state, raft, selfId } = snapshot;
-  // Members learn of each other through the leader, so its connection is the one that counts.
-  const observerId = raft.leaderId === null || raft.leaderId === id ? selfId : raft.leaderId;
+function hintForUnreachable(
+  snapshot: ClusterSnapshot,
+  { id, name, peerAddress }: Member,
+  observerId: MemberId,
+): string {
+  const { state, raft } = snapshot;
   const checks = `that guacamole runs there ('systemctl status guacamole'), and that the network lets ${memberName(state, observerId)} reach ${peerAddress} ('guacamole member hosts').`;
   if (hasOpenStream(snapshot, id))
     return `Its PostgreSQL still has a replication connection, so it may only be cut off. Check ${checks}`;

@@ -58,6 +58,7 @@ import { describeSiteWarnings } from "../site/describe-site.ts";
 import { describeUnsynchronizedSlots } from "../site/handover-slots.ts";
 import type { ClusterDocument } from "./cluster-documents.ts";
 import { describeMixedChecksums } from "./describe-checksums.ts";
+import { quoteConnectionFailures } from "./describe-connection-failures.ts";
 import { describeResourceContention } from "./describe-contention.ts";
 import { describeDisks, lacksSpaceToStart, unreachableMembersWithFullDisk } from "./describe-disks.ts";
 import { type SlotWarning, withHorizonWarning } from "./describe-horizon.ts";
@@ -181,6 +182,7 @@ export function describeLostMajority(snapshot: ClusterSnapshot): Warning[] {
     fullDiskNames === ""
       ? ""
       : ` The likely cause: guacamole's own disk had no room left on ${fullDiskNames}.`;
+  const { quote, clockHint } = quoteConnectionFailures(snapshot, selfId, others);
   const firstRemedy =
     fullDiskNames === ""
       ? "Start the other members. If they run, check the network between the hosts."
@@ -188,8 +190,8 @@ export function describeLostMajority(snapshot: ClusterSnapshot): Warning[] {
   return [
     {
       code: "majority-lost",
-      text: `There is no majority (quorum): this member cannot reach enough of the others, so failover and configuration changes are impossible. It tries the Raft ports of ${peerAddresses}.${cause}`,
-      hint: `${dnsHintForLostMajority(snapshot)}${firstRemedy} If the addresses are wrong, stop guacamole on all hosts, run 'guacamole recover set-address ${addressArguments}' on each, and start it again. If most members are lost for good, see 'guacamole recover --help'.`,
+      text: `There is no majority (quorum): this member cannot reach enough of the others, so failover and configuration changes are impossible. It tries the Raft ports of ${peerAddresses}.${quote}${cause}`,
+      hint: `${clockHint}${dnsHintForLostMajority(snapshot)}${firstRemedy} If the addresses are wrong, stop guacamole on all hosts, run 'guacamole recover set-address ${addressArguments}' on each, and start it again. If most members are lost for good, see 'guacamole recover --help'.`,
     },
   ];
 }
@@ -210,9 +212,10 @@ export function describeAdvice(snapshot: ClusterSnapshot): ClusterDocument["advi
 
 function adviceOnConsumers(snapshot: ClusterSnapshot): ClusterDocument["advice"] {
   if (snapshot.state.following != null) return [];
+  const lostSlots = describeLostSlots(snapshot).map(({ about }) => about);
   return describeConsumers(snapshot).flatMap(({ slot, problem }) =>
     // A lost slot is reported as a warning instead.
-    problem === null || problem === INVALIDATED_SLOT_PROBLEM
+    problem === null || problem === INVALIDATED_SLOT_PROBLEM || lostSlots.includes(slot)
       ? []
       : [
           {

@@ -37,7 +37,7 @@ export const WARNINGS = {
   ),
   "member-unreachable": warning(
     "A member cannot be reached. It may be down, or only cut off from the Raft leader.",
-    "Start its host, or see `journalctl -u guacamole` there. If guacamole runs there, check the network: `guacamole member hosts` shows which hosts reach each other. If the host is permanently lost, run `guacamole member replace NAME`.",
+    "`guacamole status` quotes why the last connection failed. If a certificate is refused, compare the clocks. Otherwise start its host, or see `journalctl -u guacamole` there. If guacamole runs there, check the network: `guacamole member hosts` shows which hosts reach each other. If the host is permanently lost, run `guacamole member replace NAME`.",
   ),
   "no-failover": warning(
     "If the primary, or the only voter of a pair, failed now, writes would not resume automatically.",
@@ -45,7 +45,7 @@ export const WARNINGS = {
   ),
   "majority-lost": critical(
     "The cluster has lost its quorum: too few members can reach each other. Failover and configuration changes are impossible.",
-    "Start guacamole on the other hosts, or fix the network partition. If most hosts are permanently lost, see `guacamole recover force-new-group --help`.",
+    "`guacamole status` quotes why the last connections failed. If a certificate is refused, compare the clocks. Otherwise start guacamole on the other hosts, or fix the network partition. If most hosts are permanently lost, see `guacamole recover force-new-group --help`.",
   ),
   "former-member-runs": critical(
     "A member of the cluster that this one was recovered from is still running. Two primaries may accept writes (split brain).",
@@ -213,7 +213,7 @@ export const WARNINGS = {
   ),
   "server-full": critical(
     "PostgreSQL on a member has run out of connections, processes or memory. A failover would not help.",
-    "Terminate unneeded sessions (`pg_stat_activity`), or raise the limit with `guacamole config set NAME=VALUE --restart`. That may leave out the full server, and then names the `guacamole member restart` that is left to run. `guacamole status` says whether poolers hold the connections; if not, a connection pooler may help.",
+    "Terminate unneeded sessions (`pg_stat_activity`), or raise the limit with `guacamole config set NAME=VALUE --restart`. For `max_connections` that needs no session, so it also works if superusers hold all connections. For another limit it may leave out the full server, and then names the `guacamole member restart` that is left to run. `guacamole status` says whether poolers hold the connections; if not, a connection pooler may help.",
   ),
   "connections-low": warning(
     "The primary has fewer connections left than its members may need.",
@@ -296,8 +296,8 @@ export const WARNINGS = {
     "Start its consumer, or drop the slot with the statement that `guacamole status` prints. If the slot must survive a failover, let guacamole manage it with `guacamole slot add`.",
   ),
   "slot-lost": warning(
-    "PostgreSQL has removed WAL that a slot needed, so its consumer cannot continue.",
-    "Reinitialize the consumer with a new slot, and raise `max_slot_wal_keep_size`. If nothing needs the slot: `guacamole slot remove NAME`.",
+    "PostgreSQL has removed WAL that a slot needed, or a managed logical slot is gone. Its consumer cannot continue.",
+    "Replace the slot with the commands that `guacamole status` prints, and reinitialize the consumer. A higher `max_slot_wal_keep_size` allows longer outages. If nothing needs the slot: `guacamole slot remove NAME`.",
   ),
   "slot-not-copied": warning(
     "On a linked site, a standby or the other site has no complete copy of a logical slot. Its consumer could not continue there.",

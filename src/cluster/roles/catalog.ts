@@ -353,6 +353,8 @@ export interface DeclaredProblem extends DeclaredItem {
    * particular part.
    */
   readonly what?: string;
+  /** The name of the declared logical slot, if the problem is that the slot is gone. */
+  readonly missingSlot?: string;
   /** Set if the part that is not in effect would take access away. */
   readonly isWithdrawal?: true;
   /** Set if the difference is no manual change, but a dropped role that restored data has brought back. */

@@ -831,7 +831,9 @@ function concludeRestart(view: ClusterView, reign: EpochState, restart: PlannedR
   // A server that refuses sessions may be unable to report that its restart is pending.
   const skipped = restart.targets.flatMap(({ memberId, instance }) => {
     const status = view.observations.get(memberId)?.status;
-    const isSkipped = status?.instance === instance && status.checks?.refusal !== undefined;
+    const isSkipped =
+      status?.instance === instance &&
+      (status.checks?.refusal !== undefined || status.isPendingRestartPartial === true);
     return isSkipped ? [memberName(view.state, memberId)] : [];
   });
   if (restart.isPendingOnly && skipped.length > 0)

@@ -83,9 +83,10 @@ function hasPendingRestart({ observations }: ClusterView, { id }: Member): boole
  * probed yet shows no pending restart, even if it has one.
  */
 function haveAllReportedParameters(view: ClusterView): boolean {
-  return dataMembersThatShouldRun(view.state).every(
-    ({ id }) => recentStatusOf(view, id)?.limits !== undefined,
-  );
+  return dataMembersThatShouldRun(view.state).every(({ id }) => {
+    const status = recentStatusOf(view, id);
+    return status?.limits !== undefined && status.isPendingRestartPartial !== true;
+  });
 }
 
 function proposePendingRestartRecord(

@@ -34,9 +34,18 @@ export interface DeclaredSlotView {
 export function planDeclaredSlot(view: DeclaredSlotView, spec: LogicalSlotSpec | null): LogicalPlan {
   const what = `logical slot ${view.slot}`;
   const next = spec === null ? removalStepOf(view) : nextStepOf(view, spec);
-  if (typeof next === "string") return { steps: [], unmet: [{ what, reason: `The ${what} ${next}.` }] };
+  if (typeof next === "string") {
+    const missing = spec !== null && isMissing(view) && { missingSlot: view.slot };
+    return { steps: [], unmet: [{ what, reason: `The ${what} ${next}.`, ...missing }] };
+  }
   const upkeep = next?.kind === "mark-logical-slot" ? ({ isUpkeep: true } as const) : {};
   return { steps: next === null ? [] : [{ statement: next, what, ...upkeep }], unmet: [] };
+}
+
+/** Checks whether a slot that was created, or may have been, is gone. */
+function isMissing({ slot, observed, wasDeclaredBeforeDataLoss }: DeclaredSlotView): boolean {
+  const wasCreated = observed.slotMarks.has(slotCreationOriginOf(slot)) || wasDeclaredBeforeDataLoss;
+  return wasCreated && !observed.slots.some(({ name }) => name === slot);
 }
 
 function removalStepOf({
@@ -60,9 +69,10 @@ function removalStepOf({
  * why the slot is not as declared.
  */
 function nextStepOf(
-  { inside, slot, observed, wasDeclaredBeforeDataLoss: isBeforeLoss }: DeclaredSlotView,
+  view: DeclaredSlotView,
   { plugin = DEFAULT_PLUGIN }: LogicalSlotSpec,
 ): SlotStatement | string | null {
+  const { inside, slot, observed } = view;
   const existingSlot = observed.slots.find(({ name }) => name === slot);
   const hasOrigin = observed.slotMarks.has(slotCreationOriginOf(slot));
   const recreateAdvice = `drop it ('guacamole slot remove ${slot}'), add it again, and resynchronize the consumer from scratch`;
@@ -70,7 +80,7 @@ function nextStepOf(
     return `has the name of ${existingSlot.database === null ? "a physical slot" : `a slot of the database ${existingSlot.database}`}: choose another`;
   if (!hasOrigin && observed.subscribedSlots.some((each) => each.slot === slot && each.isOwn))
     return "has the name of a subscription's slot: choose another";
-  if (existingSlot === undefined && (hasOrigin || isBeforeLoss))
+  if (isMissing(view))
     return `was lost in a failover, switchover, major upgrade or restore, or was dropped with SQL. Its consumer has missed changes: ${recreateAdvice}`;
   if (existingSlot === undefined || (existingSlot.confirmedLsn === null && !existingSlot.isLost))
     return { kind: "create-logical-slot", inside, slot, plugin };

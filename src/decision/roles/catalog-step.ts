@@ -48,5 +48,10 @@ export interface LogicalPlan {
    * The parts that cannot be carried out, each with a sentence that gives the reason. With the state
    * `pending`, the part only has to wait.
    */
-  readonly unmet: readonly { readonly what: string; readonly reason: string; readonly state?: "pending" }[];
+  readonly unmet: readonly {
+    readonly what: string;
+    readonly reason: string;
+    readonly state?: "pending";
+    readonly missingSlot?: string;
+  }[];
 }

@@ -73,6 +73,22 @@ export async function renderRaisedLimits(options: {
 }
 
 /**
+ * Returns the limits that the configuration files set, which needs no session. Returns null if PostgreSQL
+ * cannot read the files.
+ * @param command the program `postgres` and the server's arguments.
+ */
+export async function readConfiguredLimits(command: readonly string[]): Promise<StandbyLimits | null> {
+  const limits: Partial<Record<StandbyLimit, number>> = {};
+  // The programs run one after the other, because the host may be short of processes or memory.
+  for (const name of STANDBY_LIMITS) {
+    const showRun = await runShortProgram([...command, "-C", name]);
+    if (!showRun.ok) return null;
+    limits[name] = Number(showRun.value.stdout);
+  }
+  return neededLimits(limits as StandbyLimits);
+}
+
+/**
  * Returns the limits that these configuration texts may set too low. Only `postgres -C` can give a certain
  * answer, and this check avoids running it for the other limits.
  */

@@ -11,6 +11,7 @@ import { recreateHistoryFiles } from "../../postgres/backup/taken-timelines.ts";
 import { walSizesOf } from "../../postgres/control-data.ts";
 import { listDivergedWal } from "../../postgres/failover/diverged-wal.ts";
 import { testUserCertificates } from "../../postgres/hba/validate-access.ts";
+import { readConfiguredLimits } from "../../postgres/parameters/standby-limits.ts";
 import { probeUpstream } from "../../postgres/replication/probe-upstream.ts";
 import { endsWithShutdown } from "../../postgres/wal/last-record.ts";
 import type { ExistingDataAdopter } from "../adopt/existing-data.ts";
@@ -197,6 +198,12 @@ export const HANDLERS = {
     roomBytes: pageCacheCapacityBytes(),
   }),
   "read-blocks": ({ paths }, { path, runs }) => readBlocksIntoCache(paths.dataDirectory, path, runs),
+  "read-limits": async ({ installation, configuration }) => ({
+    limits: await readConfiguredLimits([
+      join(installation.binDirectory, "postgres"),
+      ...configuration.commandLine(),
+    ]),
+  }),
   "describe-machine": async ({ paths }) => ({ machine: machineFacts(paths.dataDirectory) }),
   "describe-existing": async ({ existing }) => ({ existing: await existing.describe() }),
   "describe-host": async (parts, needs) => ({ host: await readHostFacts(parts.existing, parts, needs) }),

@@ -73,6 +73,7 @@ import {
 import type { WalComparisonResult } from "../../cluster/site/standby-cluster.ts";
 import type { ReceiverProblem } from "../../cluster/status/obstacles.ts";
 import { WATCHED_WORK } from "../../cluster/status/progress-report.ts";
+import type { StandbyLimits } from "../../postgres/parameters/standby-limits.ts";
 import { pooledServer, poolerPause, poolerSettings } from "../pooler/pooler-fields.ts";
 import {
   backupTool,
@@ -398,6 +399,11 @@ export const MESSAGES = {
     request: { path: relationPath, runs: listOf(object({ offset: wholeNumber, bytes: wholeNumber })) },
     deadlineMs: 60_000,
     lane: "interruptible",
+  }),
+  /** Reads the standby limits, such as `max_connections`, from the configuration files. */
+  "read-limits": message({
+    answer: parseUnchecked<{ readonly limits: StandbyLimits | null }>,
+    deadlineMs: 5_000,
   }),
   /** Describes the host's hardware. */
   "describe-machine": message({

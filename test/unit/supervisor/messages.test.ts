@@ -36,6 +36,7 @@ const SAMPLES: readonly SupervisorRequest[] = [
   { kind: "follow-end", word: { step: "handing-over", awaited: "the switchover" } },
   { kind: "hand-over", dropsWatchdog: true },
   { kind: "prepare-copy-storage", parent: "/staging", originals: ["/backup/base"] },
+  { kind: "read-limits" },
 ];
 
 describe("the declarations", () => {
@@ -126,8 +127,10 @@ describe("a member's client", () => {
         "supervisor/socket/parse-request",
       ]);
       const { client } = await connect(released.parseEnvelope, {});
-      // This kind precedes all work of a new option on an empty host, so its refusal only ends that command.
-      for (const request of SAMPLES.filter(({ kind }) => kind !== "prepare-copy-storage"))
+      // The first kind precedes all work of a new option on an empty host, so its refusal only ends that command.
+      // After a refusal of the second, a server without a session reports no limits, as in the previous release.
+      const mayBeRefused = ["prepare-copy-storage", "read-limits"];
+      for (const request of SAMPLES.filter(({ kind }) => !mayBeRefused.includes(kind)))
         expect({ request, ...(await client.request(request)) }).toMatchObject({ request, ok: true });
     },
   );

@@ -40,6 +40,19 @@ test("lost slots that were made by hand are told", () => {
   ]);
 });
 
+test("a declared logical slot is removed first, whether it is invalidated or gone", () => {
+  const logicalSlots = { cdc: { plugin: "wal2json" } };
+  const spec = { declared: { revision: 1, databases: { shop: { since: 1, logicalSlots } } } };
+  const declared = { revision: 1, impossible: 1, drift: 0, pending: 0, missingSlots: ["cdc"] };
+  const lostSlots = [{ name: "cdc", database: "shop" }];
+  for (const told of [{ lostSlots }, { declared }, { lostSlots, declared }])
+    expect(
+      warningsOf("slot-lost", told, spec).map(({ hint }) => hint.match(/'guacamole.*?'|SELECT/g)),
+    ).toEqual([
+      ["'guacamole slot remove cdc'", "'guacamole slot add cdc --database shop --plugin wal2json'"],
+    ]);
+});
+
 test("nobody is advised to declare a slot that is declared", () => {
   const idleSlots = [{ name: "cdc", database: "shop", keptBytes: 2 ** 31 }];
   const declared = { revision: 1, databases: { shop: { since: 1, logicalSlots: { cdc: {} } } } };
