@@ -56,7 +56,8 @@ async function fetchJson(url: string, { caCertificate }: IdentityProvider): Prom
     url,
     route: "environment",
     deadlineMs: REQUEST_TIMEOUT_MS,
-    headers: { accept: "application/json" },
+    // Kubernetes' API server serves its keys only under the media type of RFC 7517.
+    headers: { accept: "application/json, application/jwk-set+json" },
     tls: caCertificate === undefined ? undefined : { ca: caCertificate },
     reads: RESPONSE_BYTES_MAX,
   });

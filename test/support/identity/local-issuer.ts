@@ -35,14 +35,14 @@ export class LocalIssuer {
   /** Paths that were asked for. */
   readonly asked: string[] = [];
   /** Instead of what it would say at a path. */
-  readonly answers = new Map<string, () => Response | Promise<Response>>();
+  readonly answers = new Map<string, (request: Request) => Response | Promise<Response>>();
 
   private constructor(tls: { readonly cert: string; readonly key: string } | null, port: number, host: Host) {
     this.#server = Bun.serve({
       hostname: host.address,
       port,
       ...(tls === null ? {} : { tls }),
-      fetch: (request) => this.#answer(new URL(request.url).pathname),
+      fetch: (request) => this.#answer(request),
     });
     this.url = new URL(`${tls === null ? "http" : "https"}://${host.name}:${this.#server.port}`).origin;
   }
@@ -100,10 +100,11 @@ export class LocalIssuer {
     await this.#server.stop(true);
   }
 
-  #answer(path: string): Response | Promise<Response> {
+  #answer(request: Request): Response | Promise<Response> {
+    const path = new URL(request.url).pathname;
     this.asked.push(path);
     const instead = this.answers.get(path);
-    if (instead !== undefined) return instead();
+    if (instead !== undefined) return instead(request);
     if (path === "/.well-known/openid-configuration")
       return Response.json({ issuer: this.url, jwks_uri: this.jwksUri });
     if (path === "/keys") return Response.json(this.keySet);

@@ -436,6 +436,16 @@ describe("the keys of an identity provider", () => {
     expect(issuer.asked).toHaveLength(2);
   });
 
+  test("come from Kubernetes' API server, which has them only under their own media type", async () => {
+    issuer.answers.set("/keys", ({ headers }) =>
+      headers.get("accept")?.includes("application/jwk-set+json")
+        ? Response.json(issuer.keySet)
+        : new Response(null, { status: 406 }),
+    );
+    await trust();
+    expect(await outcomeOf(await sign())).toBe(200);
+  });
+
   const bad: readonly (readonly [string, string, () => Response, string])[] = [
     [
       "a discovery document about another issuer",
