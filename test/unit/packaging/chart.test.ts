@@ -273,6 +273,14 @@ describe.skipIf(whyNoKubernetes() !== null)(`the chart (${whyNoKubernetes() ?? "
     expect(hashOf({ podAnnotations: { a: "b" } })).not.toBe(hashOf({}));
   });
 
+  test("annotates the pods' ServiceAccount, and not that of the hooks", () => {
+    const annotations = { "eks.amazonaws.com/role-arn": "arn:aws:iam::111122223333:role/backups" };
+    const { find, hooks } = render({ serviceAccount: { annotations } });
+    expect(find("ServiceAccount").metadata).toMatchObject({ name: "orders", annotations });
+    expect(JSON.stringify(hooks)).not.toContain("role-arn");
+    expect(render({ serviceAccount: { annotations: { a: true } } }).error).toContain("/serviceAccount");
+  });
+
   test("has a PodMonitor and a disruption budget as options", () => {
     const kinds = (values: object) =>
       ["PodMonitor", "PodDisruptionBudget"].map((kind) => render(values).find(kind) !== undefined);

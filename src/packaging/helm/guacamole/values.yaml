@@ -68,6 +68,10 @@ service:
   # The IP family of the pods' first address: IPv4 or IPv6.
   ipFamily: IPv4
 
+# The pods' ServiceAccount, which has the release's name. Annotations can bind it to a cloud's role, such as eks.amazonaws.com/role-arn.
+serviceAccount:
+  annotations: {}
+
 # Extra names for PostgreSQL's certificate, in addition to the Services' names.
 certificateNames: []
 clusterDomain: cluster.local
