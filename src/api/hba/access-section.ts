@@ -1,6 +1,7 @@
 /** Declares the spec's section `access`, which has the `pg_hba.conf` rules and the user name maps. */
 import { t } from "elysia";
 import { isSameJson } from "../../base/json-hash.ts";
+import { missingMapWarnings } from "../../cluster/hba/hba-lint.ts";
 import { TLS_RULES } from "../../cluster/hba/hba-own.ts";
 import { IDENT_MAPS_MAX, OTHER_SITE_PREFIX, RULES_MAX } from "../../cluster/hba/hba-rule.ts";
 import { findPlainTextRule } from "../../cluster/hba/plain-text.ts";
@@ -57,7 +58,10 @@ export const access = section("access", {
   async checkOnServers(target, { ports, snapshot, state, caller }) {
     if (target.access === undefined) return {};
     const stored = withCallerTrust(state, caller, { ...target.access, revision: state.generation + 1 });
-    return { stored, tried: await validateRules(ports, snapshot, stored) };
+    const notices = missingMapWarnings(stored).map(
+      ({ rule, message }) => `access.rules.${rule}: ${message}.`,
+    );
+    return { stored, notices, tried: await validateRules(ports, snapshot, stored) };
   },
 });
 

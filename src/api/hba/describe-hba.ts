@@ -1,7 +1,7 @@
 /** Builds the API document of the `pg_hba.conf` rules. */
 
 import { passwordlessPrivilegedRules } from "../../cluster/hba/access-trust.ts";
-import { lintRules } from "../../cluster/hba/hba-lint.ts";
+import { lintRules, missingMapWarnings } from "../../cluster/hba/hba-lint.ts";
 import {
   accessForMembers,
   accessInForce,
@@ -52,6 +52,7 @@ export function describeHba(snapshot: ClusterSnapshot, caller: Caller): HbaDocum
     text: renderHbaText(rules),
     warnings: [
       ...lintRules(committedRules, oldestMajor(snapshot)),
+      ...(access === undefined ? [] : missingMapWarnings(access)),
       ...passwordlessRuleWarnings(state),
       ...rulesMissingNewestLogins(state.spec.declared, committedRules).map(({ rule, role, login }) => ({
         rule,

@@ -4,7 +4,7 @@
 import { assertAllFieldsHandled } from "../../base/assert.ts";
 import { containsNetwork, formatIpNetwork, isMappedIpv4, parseIpNetwork } from "../../base/ip-network.ts";
 import { INTERNAL_RULES } from "./hba-own.ts";
-import { HBA_ROLES, type HbaRule, type HbaType } from "./hba-rule.ts";
+import { type AccessSpec, HBA_ROLES, type HbaRule, type HbaType } from "./hba-rule.ts";
 import { tokenOf } from "./hba-text.ts";
 
 export interface HbaWarning {
@@ -16,7 +16,8 @@ export interface HbaWarning {
     | "unmet-address"
     | "trust"
     | "password-in-clear"
-    | "regular-expression";
+    | "regular-expression"
+    | "missing-map";
   readonly message: string;
 }
 
@@ -36,6 +37,20 @@ export function lintRules(rules: readonly HbaRule[], oldestMajor: number | null)
   const warnings = lint(rules, oldestMajor);
   warningsCache.set(rules, { oldestMajor, warnings });
   return warnings;
+}
+
+/**
+ * Returns a warning for each rule whose user name map has no entry. Such a rule is no error, because it must
+ * stay possible to withdraw the access of a map's last user.
+ */
+export function missingMapWarnings({ hba, identMaps = [] }: AccessSpec): readonly HbaWarning[] {
+  const mapNames = new Set(identMaps.map(({ map }) => tokenOf(map).text));
+  return hba.flatMap(({ options }, index) => {
+    const map = options?.["map"] ?? "";
+    if (map === "" || mapNames.has(map)) return [];
+    const message = `it refuses every client that it matches, because the user name map '${map}' has no entry. Add one with 'guacamole hba map add MAP SYSTEM_USER ROLE', or in the spec's access.identMaps`;
+    return [{ rule: index + 1, code: "missing-map", message }];
+  });
 }
 
 function lint(rules: readonly HbaRule[], oldestMajor: number | null): readonly HbaWarning[] {

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { HbaDocument } from "../../../../src/api/hba/access-documents.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
+import type { SpecAppliedDocument } from "../../../../src/api/spec/spec-documents.ts";
 import { ok } from "../../../../src/base/result.ts";
 import { type Fake, living, read, request, SECRET, VIEWER } from "../fixture.ts";
 
@@ -123,4 +124,31 @@ test("after a concurrent change, the change is made again for the entry that was
   };
   expect((await ask(fake, "DELETE", `${PATH}/3`)).status).toBe(200);
   expect(users(fake)).toBe("x0x1x2ab");
+});
+
+describe("a rule whose map has no entry", () => {
+  const RULE = { type: "local", databases: ["all"], users: ["app"], method: "peer", options: { map: "krb" } };
+  const warnedRules = async (answer: Promise<Response>) =>
+    (await read<HbaDocument>(await answer)).warnings.flatMap(({ rule, code }) =>
+      code === "missing-map" ? [rule] : [],
+    );
+
+  test("is kept with a warning, and the map's last user can be withdrawn", async () => {
+    const fake = living();
+    expect(await warnedRules(ask(fake, "PUT", "/v1/access/hba", { rules: [RULE] }))).toEqual([1]);
+    const other = { ...RULE, users: ["ann"], at: 2 };
+    expect(await warnedRules(ask(fake, "POST", "/v1/access/hba/rules", other))).toEqual([1, 2]);
+    expect(await warnedRules(ask(fake, "POST", PATH, { ...entry("a"), map: '"krb"' }))).toEqual([]);
+    expect(await warnedRules(ask(fake, "DELETE", `${PATH}/1`))).toEqual([1, 2]);
+    expect(users(fake)).toBe("");
+  });
+
+  test("is named when a spec is applied", async () => {
+    const fake = living();
+    const noticesOf = async (access: object) =>
+      (await read<SpecAppliedDocument>(await ask(fake, "PUT", "/v1/spec", { access }))).notices.join();
+    const warning = /access\.rules\.1: .*'krb'/;
+    expect(await noticesOf({ rules: [RULE] })).toMatch(warning);
+    expect(await noticesOf({ rules: [RULE], identMaps: [entry("a")] })).not.toMatch(warning);
+  });
 });
