@@ -3,12 +3,15 @@
  * output, and guacamole's output.
  */
 import { err, ok, type Result } from "../../base/result.ts";
+import { ZONE_ABBREVIATIONS } from "./zone-abbreviations.ts";
 
 const DATE_PATTERN = /^\d{4}-\d{2}-\d{2}$/;
 const INSTANT_PATTERN =
   /^(\d{4}-\d{2}-\d{2})[Tt ](\d{2}:\d{2})(:\d{2})?(\.\d{1,9})?(?: ?(Z|UTC|GMT)| ?([+-](?:[01]\d|2[0-3])):?([0-5]\d)?)?$/i;
 /** Matches a leading weekday, with which guacamole lists maintenance windows. */
 const WEEKDAY = /^(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) /;
+/** Matches a time that ends in the abbreviation of a zone, other than those that `INSTANT_PATTERN` takes. */
+const ABBREVIATED = /^(\d{4}-\d\d-\d\d[T ]\d\d:\d\d(?::\d\d)?(?:\.\d{1,9})?) (?!UTC$|GMT$)([a-z]{3,5})$/i;
 const FORMAT_HINT = "write it like 2027-01-31T03:00:00+01:00 or 2027-01-31T02:00:00Z";
 
 /**
@@ -18,7 +21,9 @@ const FORMAT_HINT = "write it like 2027-01-31T03:00:00+01:00 or 2027-01-31T02:00
  * @returns milliseconds since the Unix epoch.
  */
 export function parseInstant(text: string): Result<number, string> {
-  const trimmed = text.trim().replace(WEEKDAY, "");
+  const spelledOut = withOffset(text);
+  if (!spelledOut.ok) return spelledOut;
+  const trimmed = spelledOut.value;
   const [, date, hoursAndMinutes, seconds = ":00", fraction = "", zulu, zoneHours, zoneMinutes = "00"] =
     INSTANT_PATTERN.exec(trimmed) ?? [];
   if (date === undefined || hoursAndMinutes === undefined) return err(whyNotInstant(trimmed));
@@ -30,11 +35,35 @@ export function parseInstant(text: string): Result<number, string> {
 }
 
 /**
- * Appends the UTC offset to a time that has no time zone. The digits are not changed, because PostgreSQL
- * reads a recovery target to the microsecond.
+ * Replaces the abbreviation of a zone by its offset, if the time has only one reading. That needs an
+ * abbreviation with one meaning, which is in season: people write `CET` in July too, and mean `CEST`.
+ */
+function withOffset(text: string): Result<string, string> {
+  const trimmed = text.trim().replace(WEEKDAY, "");
+  const [, time, abbreviation = ""] = ABBREVIATED.exec(trimmed) ?? [];
+  if (time === undefined) return ok(trimmed);
+  const meanings = ZONE_ABBREVIATIONS.filter(([name]) => name.toUpperCase() === abbreviation.toUpperCase());
+  if (meanings.length === 0)
+    return err(`has the unknown zone ${abbreviation}: write its offset from UTC, as in '${time}+HH:MM'`);
+  const choices: string[] = [];
+  for (const [, offset, zone] of meanings) {
+    const at = parseInstant(`${time}${offset}`);
+    if (!at.ok) return at;
+    const offsetThen = toLocalTime(at.value, zone).slice(-offset.length);
+    if (meanings.length === 1 && offsetThen === offset) return ok(`${time}${offset}`);
+    const remark = offsetThen === offset ? "" : ` (but the clocks there are at ${offsetThen} on that day)`;
+    choices.push(`'${time}${offset}' for that of ${zone}${remark}`);
+  }
+  return err(`has the ambiguous zone ${abbreviation}: write ${choices.join(", or ")}`);
+}
+
+/**
+ * Appends the UTC offset to a time that has no time zone, and replaces an unambiguous abbreviation by its
+ * offset. The digits are not changed, because PostgreSQL reads a recovery target to the microsecond.
  */
 export function withZone(text: string): string {
-  const trimmed = text.trim().replace(WEEKDAY, "");
+  const spelledOut = withOffset(text);
+  const trimmed = spelledOut.ok ? spelledOut.value : text;
   return /[T ]\d{2}:\d{2}[:.\d]*$/i.test(trimmed) ? `${trimmed}+00:00` : trimmed;
 }
 
