@@ -18,6 +18,7 @@ import { SPEC_BYTES_MAX } from "../../api/spec/spec-size.ts";
 import { NESTING_DEPTH_MAX, TOO_DEEP_MESSAGE } from "../../base/nesting.ts";
 import { describeHiddenCharacter } from "../../base/plain-text.ts";
 import { isRecord } from "../../base/records.ts";
+import { DECLARATIONS_MAX } from "../../cluster/roles/declared.ts";
 import { KEYS_MAX } from "../../system/runtime-sizes.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { nameOfFile, readText } from "../client/read-text.ts";
@@ -86,11 +87,15 @@ function formatPosition(lines: LineCounter, offset: number): string {
   return `: line ${line}, column ${col}:`;
 }
 
+/** The most entries of one map or list. That leaves room for removals beside the most roles that a cluster takes. */
+const ENTRIES_MAX = 2 * DECLARATIONS_MAX;
+
 /**
- * Refuses text that is nested too deeply, and stops at the first level beyond the limit. `parseAllDocuments`
- * has no such limit: it builds the whole tree, and then recurses into it.
+ * Refuses text that is nested too deeply or has too long a map or list, and stops at the first excess.
+ * `parseAllDocuments` has no such limits: it builds the whole tree, at kilobytes for each entry, and then
+ * recurses into it.
  */
-function requireNestingWithinLimit(text: string): void {
+function requireShapeWithinLimits(text: string): void {
   const lines = new LineCounter();
   lines.addNewLine(0);
   const parser = new Parser(lines.addNewLine);
@@ -99,6 +104,13 @@ function requireNestingWithinLimit(text: string): void {
     Array.from(parser.next(lexeme));
     // Besides the open lists and maps, the parser's stack holds the document and a scalar.
     if (parser.stack.length > NESTING_DEPTH_MAX + 2) throw tooDeepError(formatPosition(lines, parser.offset));
+    // The parser may have begun one more entry, which stays empty.
+    const tooLong = parser.stack.find((token) => "items" in token && token.items.length > ENTRIES_MAX + 1);
+    if (tooLong !== undefined)
+      throw new SpecFileError(
+        `${formatPosition(lines, tooLong.offset)} this map or list has more than ${ENTRIES_MAX} entries`,
+        `Declare fewer: a cluster takes at most ${DECLARATIONS_MAX} roles and databases, and fewer of anything else.`,
+      );
   }
 }
 
@@ -125,7 +137,7 @@ class SpecReader {
   }
 
   read(): Pick<SpecFile, "content" | "find"> {
-    requireNestingWithinLimit(this.#text);
+    requireShapeWithinLimits(this.#text);
     // `#readMap` detects duplicate keys, because the parser's own check takes quadratic time.
     const documents = parseAllDocuments(this.#text, { lineCounter: this.#lines, uniqueKeys: false });
     const [firstError] = documents.flatMap(({ errors, warnings }) => [...errors, ...warnings]);

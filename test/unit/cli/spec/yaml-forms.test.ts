@@ -163,3 +163,15 @@ describe("a password's file", () => {
     expect(read("backups: {publicKeys: [{file: secret}]}")).toEqual({ backups: { publicKeys: ["a\nb"] } });
   });
 });
+
+test.each<[string, (names: readonly string[]) => string]>([
+  ["a map", (names) => `x-a:\n${names.map((name) => `  ${name}: 1\n`).join("")}  # The end.\n`],
+  ["a list", (names) => `x-a:\n${names.map((name) => `  - ${name}\n`).join("")}`],
+  ["JSON", (names) => `{"x-a":\n  {${names.map((name) => `"${name}":1`).join()}}}`],
+])("too many entries in %s are refused before the rest of the file is read", (_form, write) => {
+  const names = Array.from({ length: 40_002 }, (_, index) => `r${index}`);
+  expect(() => parseSpecFile(write(names.slice(2)), "spec.yaml")).not.toThrow();
+  expect(refusalOf(`${write(names)}\n${"[".repeat(100)}`).message).toMatch(
+    /^spec.yaml: line 2, column 3: .* 40000 entries$/,
+  );
+});
