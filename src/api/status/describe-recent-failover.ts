@@ -16,7 +16,7 @@ import type { ClusterDocument } from "./cluster-documents.ts";
 const RECENT_FAILOVER_MS = 24 * 3_600_000;
 
 export function describeRecentFailover(
-  { failovers = [] }: ClusterState,
+  { failovers = [], reign }: ClusterState,
   wallMs: number,
 ): NonNullable<ClusterDocument["recentFailover"]> | null {
   const record = failovers.findLast(isFailover);
@@ -31,9 +31,11 @@ export function describeRecentFailover(
     (each) => each.guaranteed !== undefined && each.loss !== null && wallMs - each.atMs <= RECENT_FAILOVER_MS,
   );
   const cancelledLoss = describeCancelledLoss(record);
+  // A restore is recorded as a failover whose loss an operator has accepted.
+  const isRestore = reign?.tookOverAt?.isRestored === true && reign.tookOverAt.epoch === record.nextEpoch;
   const sentences = [
-    `${titleOfChange(record)} at ${toWholeSecondInstant(atMs)}${to === null ? ", not finished" : ""}.`,
-    isReason(reason) && `Cause at that time: ${REASONS[reason]}`,
+    `${isRestore ? `Restore with ${to} as the new primary` : titleOfChange(record)} at ${toWholeSecondInstant(atMs)}${to === null ? ", not finished" : ""}.`,
+    !isRestore && isReason(reason) && `Cause at that time: ${REASONS[reason]}`,
     downtimeMs !== null && `Writes were unavailable for ${renderDuration(downtimeMs)}.`,
     loss !== null && `Acknowledged commits may have been lost: ${loss}.`,
     cancelledLoss,
