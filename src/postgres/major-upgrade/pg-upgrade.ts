@@ -155,6 +155,14 @@ export async function querySingleUser(
   const result = await runScratch({ ...scratch, ...run.program }, statement);
   if (result.ok) return result.value.stdout;
   const reason = failureMessagesOf(result.error.stderr) || result.error.message;
+  // The generated file is gone when the user reads this, and its parameters come from the spec.
+  const unknown = /unrecognized configuration parameter "([\w.]+)" in file "[^"]*upgrade-made\.conf"/.exec(
+    reason,
+  );
+  if (unknown !== null)
+    throw new Error(
+      `PostgreSQL ${programs.major} has no parameter ${unknown[1]}. Remove it with 'guacamole config reset ${unknown[1]}', and add --role or --member if it was set with one`,
+    );
   throw new Error(`PostgreSQL ${programs.major} does not start with this configuration: ${reason}`);
 }
 
@@ -212,7 +220,10 @@ function whyPgUpgradeFailed({ made, workDirectory }: UpgradeRun, { message }: Pr
   const details = names.flatMap((name) => {
     if (!/\.(?:txt|log)$/.test(name) || name.endsWith("internal.log")) return [];
     const lines = readFileSync(join(copiedDirectory, name), "utf8").split("\n");
-    return name.endsWith(".txt") ? lines : lines.filter((line) => /\b(?:ERROR|FATAL|error):/.test(line));
+    // `pg_upgrade --check` finds out that the old server runs by trying to start it, which fails on its lock file.
+    const isCause = (line: string) =>
+      /\b(?:ERROR|FATAL|error):(?! +lock file "postmaster.pid" already)/.test(line);
+    return name.endsWith(".txt") ? lines : lines.filter(isCause);
   });
   // The command line of a server that has not started is left out, because it is so long that the cause would
   // be cut off.

@@ -46,6 +46,7 @@ for (const from of new Set([15, 17].map(upgradedFrom))) {
         const odd = await life.upgrade();
         expect(odd.exitCode).not.toBe(0);
         expect(odd.stderr).toContain("public.odd.operator");
+        expect(odd.stderr).not.toContain("lock file");
         await life.sql(primary, "DROP TABLE odd");
 
         await life.sql(primary, "SELECT pg_create_physical_replication_slot('barman')");
@@ -65,6 +66,9 @@ for (const from of new Set([15, 17].map(upgradedFrom))) {
             new RegExp(`on ${standby.name}: .*vacuum_defer_cleanup_age`),
           );
           writeFileSync(file, before);
+          await life.command("config", "set", "vacuum_defer_cleanup_age=1");
+          expect((await life.upgrade("--dry-run")).stderr).toContain("config reset vacuum_defer_cleanup_age");
+          await life.command("config", "reset", "vacuum_defer_cleanup_age");
           const closed = join(primary.dataDirectory, "certificates");
           mkdirSync(closed, { mode: 0o555 });
           expect((await life.upgrade("--dry-run")).stderr).toContain(wording("cannot-be-moved", closed));
