@@ -14,7 +14,8 @@ export const HOLD_REMEDIES: Partial<Readonly<Record<Reason, string>>> = {
   "primary-ended": "Start the primary's host. If it is still up, run 'guacamole shutdown --cancel' there.",
   "primary-awaited":
     "Start the former primary. Otherwise a failover follows, which empties unlogged tables; 'guacamole pause --reason TEXT' prevents that.",
-  "resume-comparing": "Wait: this takes a minute at most.",
+  "resume-comparing":
+    "Start the named standbys if they are off. One that runs takes a minute at most. If one is lost for good, 'guacamole failover' goes on, which loses commits only if the primary's volume was restored from a snapshot.",
   "primary-resuming":
     "Wait. If PostgreSQL does not start, fix the cause that 'guacamole status' shows; a standby is promoted if one can take over.",
   "restart-waiting":

@@ -103,7 +103,7 @@ export function whyNotRecordedData(
 
 /**
  * The maximum distance from the start of a shutdown checkpoint record to its end, even if a page header is in
- * between.
+ * between. A small commit fits into this distance too, so it serves only where the end was not recorded.
  */
 const CHECKPOINT_BYTES_MAX = 256;
 
@@ -117,7 +117,7 @@ const CHECKPOINT_BYTES_MAX = 256;
 function isOutdatedSnapshot({ reign }: ClusterState, { memberId, postgres, reach }: ReportedData): boolean {
   if (reign?.fence?.reason !== "primary-set-back" || reign.primaryId !== memberId) return false;
   const endLsn = positionOf(postgres)?.lsn ?? reach?.wholeLsn ?? 0;
-  return endLsn <= (reign.resume?.fromLsn ?? 0) + CHECKPOINT_BYTES_MAX;
+  return endLsn <= (reign.resume?.endLsn ?? (reign.resume?.fromLsn ?? 0) + CHECKPOINT_BYTES_MAX);
 }
 
 /**

@@ -146,6 +146,8 @@ export interface TimelineLineage {
  */
 export interface ResumePermission {
   readonly fromLsn: Lsn;
+  /** The end of that checkpoint's record. Absent below feature level 11, or if the WAL files did not show it. */
+  readonly endLsn?: Lsn;
   readonly bootId: string;
   readonly atMs: number;
   /**

@@ -1,10 +1,12 @@
 /** F22: what becomes of a primary that has ended cleanly. Each history has faults and orderly stops first, and is whole again then. */
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { defined } from "../../../src/base/assert.ts";
+import { EPOCH_ZERO } from "../../../src/base/ids.ts";
 import { messageOf } from "../../../src/base/message-of.ts";
 import { isEpochSettled } from "../../../src/decision/members/decide-stopped-member.ts";
 import { liveWhole } from "../control-plane/history.ts";
 import { losePower } from "../control-plane/host.ts";
+import { LeaderSabotage } from "../control-plane/leader-sabotage.ts";
 import { Simulation } from "../control-plane/simulation.ts";
 
 const COUNT = Math.ceil(Number(process.env["CLUSTER_SEEDS"] ?? process.env["SEEDS"] ?? 100) / 8);
@@ -13,6 +15,8 @@ const seeds = ONE_SEED === undefined ? Array.from({ length: COUNT }, (_, at) => 
 const STEPS_MAX = 60_000;
 /** Longer than all hosts take to boot. */
 const QUIET_MS = 4_000;
+/** No message of the model takes longer. */
+const DELIVERY_MS_MAX = 800;
 
 function until(life: Simulation, what: string, isSo: () => boolean): void {
   for (let step = 0; step < STEPS_MAX && !isSo(); step += 1) life.step(false);
@@ -54,10 +58,9 @@ const endings = {
     settle(life);
     // Until then it resumes once more if no standby has got anything.
     until(life, "recorded", () => life.world.latest.reign?.resume?.isUsed !== false);
-    // With `degrade` only the right volume can go on. It is told from the snapshot by the bytes of a checkpoint, and a record here is one.
-    const { cohort, resume } = defined(life.world.latest.reign, "the cluster is whole");
-    if (cohort.k === 0 && cohort.isLeased !== true)
-      until(life, "written on", () => primary.postgres.wal.length > (resume?.fromLsn ?? 0) + 300);
+    // Without synchronous standbys, perhaps only the right volume can go on. Nothing tells it from the snapshot until it has a record more.
+    if (life.world.latest.reign?.cohort.k === 0)
+      until(life, "written on", () => primary.postgres.wal.length > snapshot.data.wal.length);
     for (const host of all) losePower(host);
     const right = primary.supervisor.volume();
     primary.supervisor.mount(snapshot);
@@ -77,6 +80,9 @@ const endings = {
     // With `degrade` it may have commits that nobody else has.
     if (k === 0 && isLeased !== true) return;
     life.cleanStops.shutDown(all);
+    // The model would deliver the primary's last status to a host that has booted since, which no real connection does.
+    const arrivedAtMs = life.world.nowMs + DELIVERY_MS_MAX;
+    until(life, "arrived", () => life.world.nowMs > arrivedAtMs);
     life.cleanStops.boot(others);
     until(life, "replaced", () => life.world.latest.reign?.epoch !== epoch);
   },
@@ -106,7 +112,12 @@ test("F22 notices a leader that lets a snapshot write on", () => {
   expect(() => endings["is not followed into a snapshot of that end"](life)).toThrow(/F22.*has more WAL/);
 });
 
-test("F1: a snapshot of a clean end and a standby that lags do not go on without the standby that has the commits", () => {
+/** The primary resumes and commits with one standby. It then returns from a snapshot of its clean end, with the other standby. */
+function setBackBesideLaggingStandby(isResumeRecorded: boolean) {
+  // Servers commit before their resume is recorded. The power cut always comes first if the log refuses that record.
+  using _log = spyOn(LeaderSabotage.prototype, "insteadOf").mockImplementation((change) =>
+    change.kind === "record-resumed" && !isResumeRecorded ? { ...change, epoch: EPOCH_ZERO } : change,
+  );
   const life = new Simulation(3, 3, "none", "clean-stops");
   // Only a synchronous standby can have acknowledged commits that the other one lacks.
   until(life, "synchronous", () => life.world.latest.reign?.cohort.standbyIds.length === 2);
@@ -118,18 +129,31 @@ test("F1: a snapshot of a clean end and a standby that lags do not go on without
   const snapshot = primary.supervisor.volume();
   const { length } = primary.postgres.wal;
   life.cleanStops.boot([primary, ahead]);
-  until(life, "written on", () => ahead.postgres.wal.length > length + 5);
+  if (isResumeRecorded) until(life, "recorded", () => life.world.latest.reign?.resume?.isUsed === true);
+  until(life, "written on", () => primary.postgres.acknowledgedUpTo() > length + 5);
   for (const host of [primary, ahead]) losePower(host);
+  expect(life.world.latest.reign?.resume?.isUsed).toBe(isResumeRecorded);
   primary.supervisor.mount(snapshot);
   primary.supervisor.otherVolume = "unnoticed";
   life.cleanStops.boot([primary, behind]);
   const untilMs = life.world.nowMs + 20_000;
   until(life, "waited", () => life.world.nowMs > untilMs);
-  expect(life.world.latest.reign).toMatchObject({ epoch, fence: { reason: "primary-set-back" } });
-  life.cleanStops.boot([ahead]);
-  until(
-    life,
-    "replaced",
-    () => life.world.latest.reign?.epoch !== epoch && ahead.postgres.kind === "primary",
-  );
-});
+  return { life, epoch, ahead };
+}
+
+test.each([
+  ["recorded", { reason: "primary-set-back" }],
+  ["not recorded", null],
+])(
+  "F1: a snapshot of a clean end and a standby that lags do not go on without the standby that has the commits (the resume is %s)",
+  (resume, fence) => {
+    const { life, epoch, ahead } = setBackBesideLaggingStandby(resume === "recorded");
+    expect(life.world.latest.reign).toMatchObject({ epoch, fence });
+    life.cleanStops.boot([ahead]);
+    until(
+      life,
+      "replaced",
+      () => life.world.latest.reign?.epoch !== epoch && ahead.postgres.kind === "primary",
+    );
+  },
+);

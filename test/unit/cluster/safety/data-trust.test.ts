@@ -194,6 +194,10 @@ describe("F1: the primary's WAL", () => {
     expect(setBack(pledgedAt(1_256), { resume }, "m2")).toBeNull();
     expect(setBack(pledgedAt(1_256), { resume, fence: { ...fence, reason: "switchover" } })).toBeNull();
     expect(setBack(pledgedAt(1_256), {})).toBeNull();
+    // On PostgreSQL 15 the checkpoint takes 120 bytes, and the smallest insert with its commit takes 104.
+    const exact = { resume: { ...resume, endLsn: lsn(1_120) } };
+    expect(setBack(pledgedAt(1_120), exact)).toStartWith("other: it is from a shutdown");
+    expect(setBack(pledgedAt(1_224), exact)).toBeNull();
   });
 });
 

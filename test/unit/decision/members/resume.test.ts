@@ -112,9 +112,35 @@ describe("the leader", () => {
     const state = stateWith({ ...ALLOWED, bootId: "earlier" });
     expect(decide(state, ALL)).toBe("allow-resume");
     expect(decide(state, { m1: ended(), m2: at(320) })).toBe("resume-comparing");
-    expect(decide(state, { m1: ended({ afterCleanStopMs: 7_000 }), m2: at(320) })).toEndWith(
-      wording("it-may-have-run-again", "m3"),
-    );
+  });
+
+  test("does not fail over on the word of a primary that may have run again, while absent standbys may have its commits", () => {
+    const resume = { ...ALLOWED, bootId: "earlier" };
+    const seen = { m1: ended({ afterCleanStopMs: 600_000 }), m2: at(320) };
+    const cannotTell = wording("it-may-have-run-again", "m3");
+    expect(decide(stateWith(resume), seen)).toBe("resume-comparing");
+    expect(decide(stateWith(resume), { ...seen, m3: at(320) })).toBe("allow-resume");
+    expect(decide(stateWith(resume), { ...seen, m3: RECOVERING })).toEndWith(cannotTell);
+    for (const rule of [cohort(1, "m2"), cohort(2, "m2", "m3"), cohort(0), LEASED_SYNC_STANDBYS])
+      expect(decide(stateWith(resume, { reign: reign({ cohort: rule, resume }) }), seen)).toEndWith(
+        cannotTell,
+      );
+  });
+
+  test("records where the checkpoint ends, if the files show that and all members know the field", () => {
+    const recorded = (featureLevel: number, m1: Seen) => {
+      const state = stateWith(undefined, { featureLevel });
+      const decision = decideCluster(clusterView(state, { ...ALL, m1, m2: at(100) }));
+      if (decision.kind !== "propose") throw new Error(decision.reason);
+      return apply(state, command("a", decision.change)).state?.reign?.resume;
+    };
+    expect(recorded(11, ended())).toMatchObject({ fromLsn: 200, endLsn: 320 });
+    const unread = ended({
+      ...JUST_STARTED,
+      reach: { timeline: timeline(2), lsn: lsn(8192), wholeLsn: lsn(90) },
+    });
+    for (const resume of [recorded(10, ended()), recorded(11, unread)])
+      expect([resume?.fromLsn, resume?.endLsn]).toEqual([lsn(200), undefined]);
   });
 
   test.each<[string, Seen]>([
