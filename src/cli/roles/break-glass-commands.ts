@@ -8,9 +8,9 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { areAllFieldsUndefined, parseSeconds } from "../client/typed-values.ts";
+import { withWaitOptions } from "../client/wait.ts";
+import { awaitLogin, PATH } from "./break-glass-login.ts";
 import { requestCommand } from "./break-glass-request.ts";
-
-const PATH = "/v1/access/break-glass";
 
 /** Builds `guacamole break-glass` with its subcommands. */
 export function breakGlassCommand(ports: CliPorts, finish: (exitCode: number) => void) {
@@ -37,19 +37,22 @@ function listCommand(ports: CliPorts) {
 }
 
 function approveCommand(ports: CliPorts) {
-  return clientCommand("approve")
+  const command = clientCommand("approve")
     .summary("approve somebody else's request")
     .description(
-      "Approves a request. It needs your own admin token: not the requesting token, nor one created by that token or since the request.",
+      "Approves a request. It needs your own admin token: not the requesting token, nor one created by that token or since the request. The last approval waits for the login. If that does not work within 15 s, the access is revoked, and the command fails.",
     )
-    .argument("<id>", "id of the request, or a prefix of it")
+    .argument("<id>", "id of the request, or a prefix of it");
+  return withWaitOptions(command, "the login works", "the approval is accepted")
     .addHelpText("after", "\nExample:\n  guacamole break-glass approve 3f2a")
     .action(async (id, options) => {
       const client = await openClient(ports, options);
-      const grant = await client.post(`${PATH}/:id/approve`, {
+      const approved = await client.post(`${PATH}/:id/approve`, {
         params: { id: await resolveGrantId(client, id) },
       });
+      const { grant, doubt } = await awaitLogin(ports, client, approved, options.wait);
       printResult(ports, options.output, grant, (each) => renderGrants([each]));
+      if (doubt !== undefined) throw doubt;
     });
 }
 

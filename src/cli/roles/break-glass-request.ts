@@ -2,26 +2,20 @@
  * The command `guacamole break-glass request`. It waits until the login works, and prints the `psql` command
  * for it.
  */
-import type { BreakGlassDocument, NewBreakGlassDocument } from "../../api/roles/break-glass-documents.ts";
+import type { NewBreakGlassDocument } from "../../api/roles/break-glass-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
-import { CliError } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
-import type { Client } from "../client/typed-client.ts";
 import { parseSeconds } from "../client/typed-values.ts";
-import { waitUntil, withWaitOptions } from "../client/wait.ts";
+import { withWaitOptions } from "../client/wait.ts";
 import { connectionString, quoteForShell } from "../status/connection-string.ts";
-
-const PATH = "/v1/access/break-glass";
-
-/** How long the command waits for the login. The members usually enable it within a second or two. */
-const LOGIN_WAIT_MS_MAX = 15_000;
+import { awaitLogin, type LoginProgress, PATH } from "./break-glass-login.ts";
 
 export function requestCommand(ports: CliPorts) {
   const command = clientCommand("request")
     .summary("request access; the password is shown once")
     .description(
-      "Requests a superuser, waits until it can log in, and prints its password and the psql command, which asks for it. The password is shown once and never stored. If the policy requires approvals, the login works as soon as they are given.",
+      "Requests a superuser, waits until it can log in, and prints its password and the psql command, which asks for it. The password is shown once and never stored. If the policy requires approvals, the login works as soon as they are given. If the login does not work within 15 s, the access is revoked, and the command fails.",
     )
     .requiredOption("--reason <text>", "the reason, for the audit trail")
     .requiredOption("--from <address>", "the IP address of the client, as PostgreSQL sees it")
@@ -37,50 +31,13 @@ export function requestCommand(ports: CliPorts) {
         body: { reason: options.reason, address: options.from, durationSeconds: options.for },
         takesKey: false,
       });
-      // The password is stored nowhere, so it is printed even if the wait fails.
       const progress = await awaitLogin(ports, client, created, options.wait);
       printResult(ports, options.output, { ...created, ...progress.grant }, () =>
         renderNewGrant(created, progress),
       );
+      // The password is stored nowhere, so it is printed even if the login is in doubt.
+      if (progress.doubt !== undefined) throw progress.doubt;
     });
-}
-
-interface LoginProgress {
-  readonly grant: Partial<BreakGlassDocument>;
-  /** The cluster's status, with the addresses for the `psql` command. Null if it could not be read. */
-  readonly cluster: ClusterDocument | null;
-  /** Whether the login works on the primary. */
-  readonly isOpen: boolean;
-}
-
-async function awaitLogin(
-  ports: CliPorts,
-  client: Client,
-  created: NewBreakGlassDocument,
-  shouldWait: boolean,
-): Promise<LoginProgress> {
-  let progress: LoginProgress = { grant: {}, cluster: null, isOpen: false };
-  const read = async () => {
-    const grants = await client.get(PATH);
-    const cluster = await client.get("/v1/cluster");
-    const grant = grants.find(({ id }) => id === created.id);
-    const isOpen = grant?.members.some(
-      ({ name, state }) => state === "open" && name === cluster.reign?.primary,
-    );
-    progress = { grant: grant ?? {}, cluster, isOpen: isOpen === true };
-  };
-  try {
-    await waitUntil(
-      ports,
-      LOGIN_WAIT_MS_MAX,
-      read,
-      () => !shouldWait || created.state !== "open" || progress.isOpen,
-    );
-  } catch (error) {
-    if (!(error instanceof CliError)) throw error;
-    ports.terminal.err(`The login may not work yet: ${error.message}\n`);
-  }
-  return progress;
 }
 
 function renderNewGrant(created: NewBreakGlassDocument, { cluster, isOpen }: LoginProgress): string {

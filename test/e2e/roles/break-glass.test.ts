@@ -245,7 +245,11 @@ async function begin(
   member: LocalMember,
 ): Promise<Session & { key: ReturnType<typeof remember> }> {
   for (let seconds = SOON_SECONDS; ; seconds *= 2) {
-    const key = await ask(life, member, `${seconds}s`);
+    const key = await ask(life, member, `${seconds}s`).catch((error: unknown) => {
+      if (String(error).includes("has ended before its login worked")) return null;
+      throw error;
+    });
+    if (key === null) continue;
     const session = await trySession(life, member, key, () => hasEnded(life, member, key));
     if (session !== null) return { ...session, key };
   }

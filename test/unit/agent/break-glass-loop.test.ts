@@ -123,6 +123,22 @@ test("the supervisor guards the grant before the role is created", async () => {
   expect(host.loop.reports().breakGlass).toMatchObject({ grants: [{ id: "g1" }], problem: null });
 });
 
+test("the primary reports a grant only once its role is open", async () => {
+  const reported = async () => {
+    await host.iterate();
+    return host.loop.reports().breakGlass?.grants.map(({ id }) => id) ?? [];
+  };
+  expect(await reported()).toEqual([]);
+  host.failing = "open guacamole_bg_1";
+  expect(await reported()).toEqual([]);
+  expect(host.loop.reports().breakGlass?.problem).toContain("does not work");
+  host.failing = null;
+  expect(await reported()).toEqual(["g1"]);
+  if (host.fake.local !== null)
+    host.fake.local = { ...host.fake.local, postgres: { kind: "unresponsive", detail: "it hangs" } };
+  expect(await reported()).toEqual([]);
+});
+
 test("a role that cannot be removed does not prevent a new grant, and is reported", async () => {
   host.roles = [{ name: "guacamole_bg_old", isOpen: true, validUntilMs: null }];
   host.failing = "close guacamole_bg_old";
