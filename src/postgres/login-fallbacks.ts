@@ -113,9 +113,10 @@ export class LoginFallbacks {
 
   /**
    * Forgets the previous server's refusals if they affected other clients too. Call it when another server
-   * process has started.
+   * process has started. The preferred login is tried again, since it may have been repaired in single-user mode.
    */
   resetForNewServer(): void {
+    this.#firstLoginTriedAtMs = Number.NEGATIVE_INFINITY;
     if (this.refusal === null) return;
     this.#refusals.clear();
     this.#currentIndex = 0;

@@ -205,7 +205,7 @@ export const WARNINGS = {
   ),
   "superuser-locked-out": warning(
     "guacamole cannot log in as superuser. Failover works; changes to managed roles and break-glass access do not.",
-    "Run the statement that `guacamole status` prints, as another superuser on the primary.",
+    "Run the statement that `guacamole status` prints, as another superuser on the primary. If there is none, use single-user mode: see 'Repair the superuser' in docs/guide/troubleshooting.md.",
   ),
   "sessions-refused": critical(
     "PostgreSQL is running on a member, but refuses new sessions.",

@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
+import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
@@ -31,9 +32,64 @@ test("a request ends when the primary lets the role in, with the whole command",
   expect(out).not.toContain(wording("not-yet"));
 });
 
-test("the password is printed even if the login does not work in time", async () => {
-  const { code, out } = await member.guacamole(request);
-  expect(code).toBe(0);
+function reportOnPrimary(fields: Partial<MemberStatus>): void {
+  const { fake } = member;
+  if (fake.local !== null) fake.local = { ...fake.local, ...fields };
+}
+
+const ends = () => member.fake.state?.breakGlass?.map(({ ended }) => ended?.why ?? null) ?? [];
+
+/** Adds somebody else's request, which needs one approval. @returns its id. */
+async function requestOfAnother(): Promise<string> {
+  await member.guacamole([...request, "--no-wait"]);
+  const { fake } = member;
+  const [grant] = fake.state?.breakGlass ?? [];
+  if (fake.state === null || grant === undefined) throw new Error("nothing was requested");
+  const waiting = { ...grant, by: "ann", approvalsNeeded: 1, openedAtMs: null };
+  fake.state = { ...fake.state, breakGlass: [waiting] };
+  return grant.id;
+}
+
+test("a request whose login does not work fails with the cause, and is revoked", async () => {
+  reportOnPrimary({ breakGlass: { grants: [], problem: "the disk is full" } });
+  const { code, out, err } = await member.guacamole(request);
+  expect([code, out, ends()]).toEqual([5, "", ["revoked"]]);
+  expect(err).toContain("the disk is full");
+});
+
+test("a last approval whose login does not work fails, and is revoked", async () => {
+  const { code } = await member.guacamole(["break-glass", "approve", await requestOfAnother()]);
+  expect([code, ends()]).toEqual([5, ["revoked"]]);
+});
+
+test("a request that does not wait prints the password, and stays", async () => {
+  const { code, out } = await member.guacamole([...request, "--no-wait"]);
+  expect([code, ends()]).toEqual([0, [null]]);
   expect(out).toContain("password  ");
   expect(out).toContain(wording("not-yet-on-primary-guacamole"));
+});
+
+test("the password is printed, with an unknown result, if the member stops answering", async () => {
+  member.onSleep = () => {
+    member.fake.state = null;
+  };
+  const { code, out } = await member.guacamole(request);
+  expect(code).toBe(6);
+  expect(out).toContain("password  ");
+});
+
+test("nothing is granted while the superuser is locked, and the refusal names the repair", async () => {
+  const id = await requestOfAnother();
+  const before = member.fake.state?.breakGlass;
+  reportOnPrimary({ entry: { why: "it may not log in", remedy: "ALTER ROLE postgres LOGIN" } });
+  for (const command of [
+    request,
+    ["break-glass", "approve", id],
+    ["break-glass", "extend", id, "--by", "1m"],
+  ]) {
+    const { code, err } = await member.guacamole(command);
+    expect(code).toBe(3);
+    expect(err).toMatch(/it may not log in.*ALTER ROLE postgres LOGIN.*single-user mode/s);
+  }
+  expect(member.fake.state?.breakGlass).toEqual(before);
 });
