@@ -416,6 +416,7 @@ test.each<[ArchiveAttemptResult, string]>([
   const [{ hint = "" } = {}] = describeUnreadableWal(world.snapshot);
   expect(hint).toContain(words);
   expect(hint).toContain(wording("move-out-of-archive", wal(1, 2)));
+  if (result === "refused") expect(hint).toContain("guacamole backup create");
   world.offerResult = "same";
   expect((await world.after(70)).restorable).toEqual(range(2, 7));
 });
