@@ -5,6 +5,7 @@ import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page } from "./runner/page.ts";
 
 const page = new Page("docs/guide/monitoring.md", "docs/reference/alerts-and-metrics.md");
+const systemd = new Page("docs/reference/systemd-and-containers.md");
 
 /** One request on standard input, as systemd hands it over. It keeps what a signature is made of. */
 const RECEIVER = `#!/bin/bash
@@ -75,5 +76,19 @@ describeManual(import.meta.path, {}, (part) => {
         await m1.succeed("journalctl", "-t", "guacamole-event"),
       ),
     );
+  });
+
+  part("with the drop-in, a hook can gain rights", async (story) => {
+    const m1 = story.host("m1");
+    // Like `sudo`, this program is setuid root, and needs a capability to change its groups.
+    await m1.succeed("install", "-m", "4755", "/usr/bin/setpriv", "/usr/local/bin/become");
+    const hook = "#!/bin/sh\nexec /usr/local/bin/become --reuid=0 --regid=0 --clear-groups id\n";
+    await m1.succeed("sh", "-c", 'printf %s "$0" >/usr/local/bin/guacamole-event', hook);
+    const tried = () => m1.succeed("sh", "-c", "guacamole notify test 2>&1 || true");
+    expect(await tried()).toContain("Operation not permitted");
+    await systemd.write("privileges", m1);
+    await systemd.inline("systemctl daemon-reload && systemctl restart guacamole", m1);
+    await story.untilWhole();
+    await story.until("the hook has become root", async () => (await tried()).includes("uid=0(root)"));
   });
 });
