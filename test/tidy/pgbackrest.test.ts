@@ -7,9 +7,12 @@ const SHIPPED = listFiles()
   .map(readSource);
 /** Matches the option, or its former name, with a value: in a file, on a command line, in YAML or in a variable. */
 const SETS_QUEUE_MAX = /archive[-_](?:push[-_])?queue[-_]max(?:["']?\s*[=:]|\s+\d|\s+value:)/i;
+/** guacamole's own pushes override a user's limit with the highest one, which no queue reaches. */
+const LIFTS_QUEUE_MAX = 'PGBACKREST_ARCHIVE_PUSH_QUEUE_MAX: "4PB"';
 
 test("nothing sets archive-push-queue-max, which drops WAL", () => {
-  expect(SHIPPED.filter(({ text }) => SETS_QUEUE_MAX.test(text)).map(({ path }) => path)).toEqual([]);
+  const setters = SHIPPED.filter(({ text }) => SETS_QUEUE_MAX.test(text.replace(LIFTS_QUEUE_MAX, "")));
+  expect(setters.map(({ path }) => path)).toEqual([]);
   for (const line of [
     "archive-push-queue-max=1GB",
     "archive-queue-max: 1",
