@@ -290,6 +290,10 @@ export class MemberProcess {
     this.#supervisor.tell({ kind: "postmaster-exited", code: null, signal: "SIGKILL" });
   }
 
+  hearOfLeaseEnd(epoch: Epoch): void {
+    this.#supervisor.tell({ kind: "lease-ended", epoch });
+  }
+
   hearOfAStep(): void {
     this.#supervisor.tell({ kind: "upgrade-stepped" });
   }

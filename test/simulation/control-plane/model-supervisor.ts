@@ -283,16 +283,16 @@ export class ModelSupervisor {
 
   // --- Leases --------------------------------------------------------------------------------------------------------
 
-  /** The dead man's switch: at the end of its lease a primary ends. @returns whether one did. */
-  tick(): boolean {
+  /** The dead man's switch: at the end of its lease a primary ends. @returns its epoch if one did. */
+  tick(): Epoch | null {
     const lease = this.#lease;
-    if (lease === null || !this.isRunning || this.faults.ignoresLeases) return false;
-    if (this.#world.hostMs() < stopsAtMs(lease)) return false;
+    if (lease === null || !this.isRunning || this.faults.ignoresLeases) return null;
+    if (this.#world.hostMs() < stopsAtMs(lease)) return null;
     const mayReign = this.#isReigning || (this.#postgres.isRunning && !this.#postgres.hasStandbySignal);
     this.#drop();
-    if (!mayReign || !this.#postgres.isRunning) return false;
+    if (!mayReign || !this.#postgres.isRunning) return null;
     this.#postgres.stop();
-    return true;
+    return lease.epoch;
   }
 
   /** @param isWrittenLate what the next supervisor finds is one extension behind. */

@@ -25,7 +25,11 @@ export function afterEvent(world: World, invariants: Invariants): void {
   for (const host of world.hosts) {
     const { isUp, name, supervisor, pooler } = host;
     if (isUp && supervisor.resume()) invariants.resumed(host);
-    if (isUp && supervisor.tick()) world.note(`${name} stops PostgreSQL: its lease ends`);
+    const endedEpoch = isUp ? supervisor.tick() : null;
+    if (endedEpoch !== null) {
+      world.note(`${name} stops PostgreSQL: its lease ends`);
+      host.process?.hearOfLeaseEnd(endedEpoch);
+    }
     pooler?.tick();
   }
   invariants.acknowledge();
