@@ -583,6 +583,8 @@ export class Invariants {
     // These faults move the fork, or bring other data, after a standby was compared.
     if (hiddenLossEpoch !== null || hadCopies) return;
     for (const { name, postgres, supervisor } of hosts) {
+      // A backup that somebody has restored lies beside the former settings. It breaks the law only if it is started with them.
+      if (supervisor.isRestored && !postgres.isRunning) continue;
       const hasUpstream = supervisor.promises.walEpoch === epoch && supervisor.settings?.upstream != null;
       if (hasUpstream && postgres.isBeyondForkOf(primary.postgres, postgres.readable))
         this.#world.broken("F28", `${name} has an upstream of epoch ${epoch}, and WAL beyond the fork`);
