@@ -51,6 +51,7 @@ import {
   mayReplacePendingRule,
   settleRule,
 } from "../safety/settle-rule.ts";
+import { hasDiskProblem } from "./suspicion.ts";
 
 /** Returns the leader's next decision about the synchronous standbys, or null if they need no change. */
 export function decideSyncStandbys(
@@ -159,7 +160,11 @@ function nextStep(view: ClusterView, reign: EpochState, primary: PrimaryStatus):
     return { cohort: { standbyIds, k: k + 1 }, reason: "cohort-strengthening" };
   if (k > synchronousStandbys) return { cohort: { standbyIds, k: k - 1 }, reason: "cohort-easing" };
 
-  const unwantedId = standbyIds.find((id) => eligibleIds.includes(id) && !wantedIds.includes(id));
+  // A WAL receiver that waits for its disk does not stop, so a failover would wait for that standby's pledge.
+  const isHeldByDisk = (id: MemberId) => isStuck(view, primary, id) && hasDiskProblem(view, id);
+  const unwantedId = standbyIds.find(
+    (id) => !wantedIds.includes(id) && (eligibleIds.includes(id) || isHeldByDisk(id)),
+  );
   if (unwantedId !== undefined && k > 0 && presentIds.length >= k)
     return {
       cohort: { standbyIds: standbyIds.filter((id) => id !== unwantedId), k },

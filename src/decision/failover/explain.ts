@@ -24,7 +24,6 @@ import {
 import type { Reason } from "../reasons.ts";
 import { isReceivingWal } from "../replication/receives-wal.ts";
 import { needsLease } from "../safety/quorum.ts";
-import { connectionOf } from "../safety/settle-rule.ts";
 import { chooseSuccessor } from "./choose-successor.ts";
 import { spareStandbyIds } from "./first-rule.ts";
 import { holdWithoutSuccessor, withholdFailover } from "./holds.ts";
@@ -216,17 +215,11 @@ function standbysToCountOn(
   const primary = primaryStatusOf(view, reign);
   if (primary === null) return [];
   const workingIds = isMajorityLeft ? workingStandbyIds(view, reign, primary) : [];
-  // Nobody joins a pending rule while one of its standbys streams, even if that one stores nothing.
-  const pendingIds = reign.pendingCohort?.standbyIds ?? [];
-  const isRuleHeld = pendingIds.some(
-    (id) => !workingIds.includes(id) && connectionOf(view, primary, id)?.state === "streaming",
-  );
-  const joiningIds = workingIds.filter((id) => !isRuleHeld || pendingIds.includes(id));
   // A standby that a pending rule leaves out acknowledges only until the primary has loaded that rule.
   const stayingIds = acknowledgingIds(view, reign, primary).filter(
     (id) => reign.pendingCohort?.standbyIds.includes(id) ?? true,
   );
-  return [...new Set([...stayingIds, ...joiningIds])];
+  return [...new Set([...stayingIds, ...workingIds])];
 }
 
 function primaryStatusOf(view: ClusterView, { primaryId }: EpochState): PrimaryStatus | null {
