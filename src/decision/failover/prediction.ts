@@ -137,7 +137,13 @@ function explainWithWritability(
   // Writes have already stopped, so they do not continue, whichever other members are lost.
   const isDown = switchover === null && reachablePrimaryOf(snapshot) === null;
   const withoutPrimary = isDown ? explain([...lostIds, reign.primaryId]) : null;
-  if (withoutPrimary !== null && LASTING_HOLD_REASONS.has(withoutPrimary.reason)) return withoutPrimary;
+  // A primary's member that responds still votes, although its PostgreSQL is down.
+  const isVoteDecisive =
+    explained.isMajorityLeft &&
+    withoutPrimary?.isMajorityLeft === false &&
+    !isUnreachable(snapshot, reign.primaryId);
+  if (withoutPrimary !== null && !isVoteDecisive && LASTING_HOLD_REASONS.has(withoutPrimary.reason))
+    return withoutPrimary;
   if (!isDown && explained.outcome === "commits-wait") return explained;
   // The leader may be about to end this outage.
   return { ...explained, outcome: "commits-wait", writes: "unknown", reason: null, detail: reason };

@@ -162,3 +162,41 @@ describe("a standby that streams, but that the primary cannot connect to", () =>
     expect(predictLoss(snapshotOf(seen, state), [id("m1")]).writes).toBe("available");
   });
 });
+
+test("a primary whose PostgreSQL is down still counts for the majority", () => {
+  const stopped = { postgres: { kind: "stopped" } };
+  const gone = { postgres: standby(), silentMs: 60_000 };
+  expect(predictLoss(snapshotOf({ m1: stopped, m3: gone }), [])).toMatchObject({
+    isMajorityLeft: true,
+    reason: null,
+  });
+  const cutOff = { m1: { ...stopped, isConnected: false }, m2: NOT_STREAMING.m3, m3: gone };
+  expect(predictLoss(snapshotOf(cutOff), [])).toMatchObject({
+    isMajorityLeft: false,
+    reason: "majority-lost",
+  });
+});
+
+test.each([
+  [true, "cohort-replacing"],
+  [false, undefined],
+])("a stuck synchronous standby leaves the rule if its disk is full (%p)", (isFull, reason) => {
+  const serving = primary(1, ["m2", "m3"]);
+  const postgres = {
+    ...serving,
+    standbys: serving.standbys.map((each) =>
+      each.name === "guacamole:m3" ? { ...each, stuckMs: 2_000 } : each,
+    ),
+  };
+  const disk = {
+    place: "data",
+    lastSyncMs: 1,
+    pendingMs: null,
+    freeBytes: 0,
+    totalBytes: 1,
+    isFull,
+  } as const;
+  const m3 = { postgres: standby(), more: { disks: [disk] } };
+  const view = clusterView(clusterState(), { ...HEALTHY, m1: { postgres }, m3 });
+  expect(decideSyncStandbys(view, reign(), postgres)?.reason).toBe(reason);
+});
