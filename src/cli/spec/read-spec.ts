@@ -3,6 +3,8 @@
 import { dirname } from "node:path";
 import {
   type Alias,
+  Composer,
+  type CST,
   isAlias,
   isMap,
   isScalar,
@@ -11,7 +13,6 @@ import {
   LineCounter,
   type Node,
   Parser,
-  parseAllDocuments,
   Scalar,
 } from "yaml";
 import { SPEC_BYTES_MAX } from "../../api/spec/spec-size.ts";
@@ -91,17 +92,16 @@ function formatPosition(lines: LineCounter, offset: number): string {
 const ENTRIES_MAX = 2 * DECLARATIONS_MAX;
 
 /**
- * Refuses text that is nested too deeply or has too long a map or list, and stops at the first excess.
- * `parseAllDocuments` has no such limits: it builds the whole tree, at kilobytes for each entry, and then
- * recurses into it.
+ * Returns the syntax trees of the text, and records its lines. It refuses text that is nested too deeply or has too
+ * long a map or list, and stops at the first excess. `parseAllDocuments` has no such limits: it builds the whole
+ * tree, at kilobytes for each entry, and then recurses into it.
  */
-function requireShapeWithinLimits(text: string): void {
-  const lines = new LineCounter();
+function parseWithinLimits(text: string, lines: LineCounter): readonly CST.Token[] {
+  const tokens: CST.Token[] = [];
   lines.addNewLine(0);
   const parser = new Parser(lines.addNewLine);
   for (const lexeme of new Lexer().lex(text)) {
-    // `parser.next` is a generator, which does its work only while its results are consumed.
-    Array.from(parser.next(lexeme));
+    for (const token of parser.next(lexeme)) tokens.push(token);
     // Besides the open lists and maps, the parser's stack holds the document and a scalar.
     if (parser.stack.length > NESTING_DEPTH_MAX + 2) throw tooDeepError(formatPosition(lines, parser.offset));
     // The parser may have begun one more entry, which stays empty.
@@ -112,6 +112,7 @@ function requireShapeWithinLimits(text: string): void {
         `Declare fewer: a cluster takes at most ${DECLARATIONS_MAX} roles and databases, and fewer of anything else.`,
       );
   }
+  return [...tokens, ...parser.end()];
 }
 
 /** A parsed value, with the size and nesting depth that it has when all aliases are expanded. */
@@ -137,17 +138,20 @@ class SpecReader {
   }
 
   read(): Pick<SpecFile, "content" | "find"> {
-    requireShapeWithinLimits(this.#text);
+    const tokens = parseWithinLimits(this.#text, this.#lines);
     // `#readMap` detects duplicate keys, because the parser's own check takes quadratic time.
-    const documents = parseAllDocuments(this.#text, { lineCounter: this.#lines, uniqueKeys: false });
+    const documents = [...new Composer({ uniqueKeys: false }).compose(tokens)];
     const [firstError] = documents.flatMap(({ errors, warnings }) => [...errors, ...warnings]);
-    // Only the first line of the parser's message is shown. The other lines quote the file, which may contain
-    // passwords.
-    if (firstError !== undefined)
+    if (firstError !== undefined) {
+      const [offset] = firstError.pos;
+      const { line, col } = this.#lines.linePos(offset);
+      // Only the first line of the parser's message is shown. Other lines would quote the file, which may contain
+      // passwords.
       throw new SpecFileError(
-        `: ${firstError.message.replace(/:?\n.*/s, "")}`,
-        this.#invisibleCharacterHint(firstError.pos[0]),
+        `: ${firstError.message.replace(/:?\n.*/s, "")} at line ${line}, column ${col}`,
+        this.#invisibleCharacterHint(offset),
       );
+    }
     const [root, secondDocument] = documents.map(({ contents }) => contents).filter((each) => !isEmpty(each));
     if (secondDocument !== undefined)
       throw new SpecFileError(
