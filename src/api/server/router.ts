@@ -1,5 +1,5 @@
 /** Registers the endpoints with Elysia, which validates parameters and responses against their schemas. */
-import type { TSchema } from "@sinclair/typebox";
+import { CloneType, type TSchema } from "@sinclair/typebox";
 import { TransformDecode, TransformDecodeError } from "@sinclair/typebox/value";
 import { Elysia, t, ValidationError } from "elysia";
 import type { Call, Endpoint, Reply } from "../http/endpoint.ts";
@@ -138,8 +138,24 @@ function schemasOf({ params, query, headers, body }: Endpoint) {
     ...(params && { params: t.Object(params) }),
     ...(query && { query: t.Object(query) }),
     ...(headers && { headers: t.Object(headers) }),
-    ...(body && { body }),
+    ...(body && { body: withoutPlaceholderDefaults(body) }),
   };
+}
+
+/**
+ * Copies a schema without the default 0 that Elysia gives the text form of each integer. That default is no text, so
+ * it never applies. But any default makes Elysia walk and copy the whole body, which is most of the work on a large spec.
+ */
+export function withoutPlaceholderDefaults(schema: TSchema): TSchema {
+  const removeFrom = (part: unknown): void => {
+    if (typeof part !== "object" || part === null) return;
+    if (Reflect.get(part, "format") === "integer" && Reflect.get(part, "default") === 0)
+      Reflect.deleteProperty(part, "default");
+    for (const each of Object.values(part)) removeFrom(each);
+  };
+  const copy = CloneType(schema);
+  removeFrom(copy);
+  return copy;
 }
 
 /**
