@@ -8,7 +8,7 @@ import {
   HbaSchema,
 } from "./access-documents.ts";
 import { ACCESS_ENDPOINT_DEFAULTS, changeAccess } from "./change-access.ts";
-import { describeHba } from "./describe-hba.ts";
+import { areRulesPending, describeHba } from "./describe-hba.ts";
 import { explainHba } from "./explain-hba.ts";
 import { requestedAccess, requestedRules } from "./requested-rules.ts";
 
@@ -20,6 +20,7 @@ export const accessRoutes = [
     summary: "Show the pg_hba.conf rules, and which members have applied them",
     description: "Secret values are shown as *** without the scope to change them.",
     answers: { 200: HbaSchema },
+    isPending: ({ snapshot }) => areRulesPending(snapshot),
     show: ({ snapshot, caller }) => describeHba(snapshot, caller),
   }),
   specChange("PUT /v1/access/hba", {

@@ -97,6 +97,13 @@ export function describeRulesNotInForce(snapshot: ClusterSnapshot): Warning[] {
   });
 }
 
+/** Checks whether a member has yet to apply the rules. */
+export function areRulesPending(snapshot: ClusterSnapshot): boolean {
+  return snapshot.state.members.some(
+    (member) => member.kind === "data" && describeStateOnMember(snapshot, member).state === "pending",
+  );
+}
+
 function describeStateOnMember(
   snapshot: ClusterSnapshot,
   { id }: Member,

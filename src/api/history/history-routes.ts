@@ -2,6 +2,7 @@
 import { t } from "elysia";
 import type { Clock } from "../../base/clock.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
+import { operationById } from "../../cluster/history/operations.ts";
 import { describeOperation, showOperation } from "../http/describe-operation.ts";
 import { type Call, read } from "../http/endpoint.ts";
 import { OperationSchema } from "../http/operation-document.ts";
@@ -30,6 +31,7 @@ export const historyRoutes = [
     summary: "Show an operation: phase, progress and log",
     params: { id: t.String() },
     answers: { 200: OperationSchema },
+    isPending: ({ state, params }) => operationById(state, params.id)?.status === "running",
     show: ({ snapshot, params }) => showOperation(snapshot, params.id),
   }),
   read("GET /v1/events", {

@@ -31,6 +31,7 @@ import { type HonouredConditions, type Item, requireItemConditions } from "./con
 import { CONSISTENCY, readSnapshotWithConsistency } from "./consistency.ts";
 import { describeOperation } from "./describe-operation.ts";
 import type { EndpointGroup } from "./groups.ts";
+import { HOLD_HEADERS, holdWhilePending } from "./held-read.ts";
 import { findEarlierOperation, type HostWork, runOnHost } from "./host-operation.ts";
 import type { ImpactDocument } from "./impact-document.ts";
 import { type OperationDocument, OperationSchema } from "./operation-document.ts";
@@ -270,16 +271,24 @@ export function read<
   route: R,
   declaration: Declaration<P, Q, B> & {
     readonly answers: A;
+    /** Checks whether the answer would show a change that is under way. If so, `X-Wait-Ms` holds the request. */
+    isPending?(call: NoInfer<ClusterCall<P, Q & typeof CONSISTENCY, B>>): boolean;
     show(call: NoInfer<ClusterCall<P, Q & typeof CONSISTENCY, B>>): Awaitable<NoInfer<Answer<A>> | Response>;
   },
 ): DeclaredEndpoint<R, P, Q & typeof CONSISTENCY, B, Answer<A>, false> {
+  const { isPending } = declaration;
   return {
     ...declaration,
     kind: "read",
     route,
+    ...(isPending && { headers: { ...HOLD_HEADERS, ...declaration.headers } }),
     query: { ...CONSISTENCY, ...declaration.query },
     async handle(call: Call<P, Q & typeof CONSISTENCY, B>) {
-      const snapshot = await readSnapshotWithConsistency(call.ports, call.query);
+      const { ports, query, request } = call;
+      const first = await readSnapshotWithConsistency(ports, query);
+      const snapshot = isPending
+        ? await holdWhilePending(ports, request, first, (each) => isPending(withSnapshot(each, call)))
+        : first;
       call.reply.etag = etagOf(snapshot.state);
       return declaration.show(withSnapshot(snapshot, call));
     },

@@ -45,6 +45,7 @@ export const parameterRoutes = [
       all: t.Optional(t.Boolean({ description: "Include parameters that have their default value" })),
     },
     answers: { 200: ParametersSchema },
+    isPending: ({ snapshot }) => (describeMembersBehindSpec(snapshot) ?? []).length > 0,
     show(call) {
       const { name, all } = call.query;
       const names = name === undefined ? null : parseNames(name);

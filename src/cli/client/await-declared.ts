@@ -33,7 +33,7 @@ export function declaringCommand(name: string) {
 export async function awaitDeclarationApplied<T extends DeclaredDocument>(
   ports: CliPorts,
   noun: "role" | "database" | "publication" | "subscription",
-  read: () => Promise<T>,
+  read: (waitMs: number) => Promise<T>,
 ): Promise<T> {
   const isFinal = ({ state }: T) => state === "in-force" || state === "impossible";
   const document = await waitUntil(ports, DECLARED_WAIT_MS_MAX, read, isFinal, ({ state, reason }) =>

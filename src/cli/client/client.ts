@@ -66,9 +66,13 @@ export class ApiClient {
     this.#onChange = onChange;
   }
 
-  /** @throws {CliError} */
-  async get<T>(path: string, deadlineMs = readDeadlineOf(path)): Promise<T> {
-    return readAnswer<T>(await this.#send("GET", path, { deadlineMs }));
+  /**
+   * @param waitMs how long the member may hold the request while a change is pending.
+   * @throws {CliError}
+   */
+  async get<T>(path: string, deadlineMs = readDeadlineOf(path), waitMs = 0): Promise<T> {
+    const headers = waitMs === 0 ? {} : { "x-wait-ms": String(waitMs) };
+    return readAnswer<T>(await this.#send("GET", path, { deadlineMs: deadlineMs + waitMs, headers }));
   }
 
   /** @throws {CliError} */

@@ -6,7 +6,7 @@ import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
 import { renderOperation, renderOperationProgress } from "./render-operation.ts";
 import type { Client } from "./typed-client.ts";
-import { sleepUnlessInterrupted } from "./wait.ts";
+import { sleepUntil } from "./wait.ts";
 
 const POLL_MS = 250;
 /**
@@ -30,13 +30,14 @@ export async function followOperation(
   using progress = createProgress(ports);
   let operation = initial;
   let unreachableSinceMs: number | null = null;
+  let nextReadAtMs = ports.clock.nowMs();
   while (true) {
     progress.show(operation);
     if (operation.status !== "running") break;
-    if (!(await sleepUnlessInterrupted(ports, POLL_MS)))
-      throw stoppedFollowingError(operation, "interrupted");
+    if (!(await sleepUntil(ports, nextReadAtMs))) throw stoppedFollowingError(operation, "interrupted");
+    nextReadAtMs = ports.clock.nowMs() + POLL_MS;
     try {
-      operation = await client.get("/v1/operations/:id", { params: { id: operation.id } });
+      operation = await client.get("/v1/operations/:id", { params: { id: operation.id }, waitMs: POLL_MS });
       unreachableSinceMs = null;
     } catch (error) {
       if (!(error instanceof CliError) || error.exitCode !== EXIT.unreachable) throw error;

@@ -31,6 +31,11 @@ type Path<M extends Method, Route = keyof Contracts> = Route extends `${M} ${inf
 type ContractOf<M extends Method, P extends string> = Contracts[`${M} ${P}` & keyof Contracts];
 type Answer<M extends Method, P extends string> = Promise<ContractOf<M, P>["answer"]>;
 
+interface ReadFields {
+  /** How long the member may hold the request while the change that it shows is pending. */
+  readonly waitMs?: number | undefined;
+}
+
 interface WriteFields {
   /** The generation of the spec on which the change is based. It is sent as `If-Match`. */
   readonly ifMatch?: number | undefined;
@@ -52,14 +57,14 @@ type IdempotencyKeyOption<TakesKey> = TakesKey extends true
 
 type Request<M extends Method, C extends Contract> = RequestInputs<C> & {
   readonly deadlineMs?: number;
-} & (M extends "GET" ? unknown : WriteFields & IdempotencyKeyOption<C["takesKey"]>);
+} & (M extends "GET" ? ReadFields : WriteFields & IdempotencyKeyOption<C["takesKey"]>);
 
 /** The arguments after the path. The request may be omitted if it has no required field. */
 type Arguments<M extends Method, P extends string, R = Request<M, ContractOf<M, P>>> = NoInfer<
   Record<never, never> extends R ? [request?: R] : [request: R]
 >;
 
-interface AnyRequest extends WriteFields, AnyRequestInputs {
+interface AnyRequest extends ReadFields, WriteFields, AnyRequestInputs {
   readonly deadlineMs?: number;
   readonly takesKey?: false;
 }
@@ -107,7 +112,7 @@ export class Client {
 
   get<P extends Path<"GET">>(path: P, ...request: Arguments<"GET", P>): Answer<"GET", P>;
   get(path: string, request: AnyRequest = {}): Promise<unknown> {
-    return this.transport.get(pathWithQueryOf(path, request), request.deadlineMs);
+    return this.transport.get(pathWithQueryOf(path, request), request.deadlineMs, request.waitMs);
   }
 
   post<P extends Path<"POST">>(path: P, ...request: Arguments<"POST", P>): Answer<"POST", P>;

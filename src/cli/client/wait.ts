@@ -21,25 +21,32 @@ export function withWaitOptions<Args extends unknown[], Options extends OptionVa
 /**
  * Polls `read` until the answer is final, `timeoutMs` has passed, or Ctrl-C is pressed. Returns the last
  * answer in each case.
+ * @param read may let the member hold its request for `waitMs`, which then takes the place of the pause.
  * @param progressOf gives a value for an answer. Each value that is new starts the timeout again.
  */
 export async function waitUntil<T>(
   ports: CliPorts,
   timeoutMs: number,
-  read: () => Promise<T>,
+  read: (waitMs: number) => Promise<T>,
   isFinal: (answer: T) => boolean,
   progressOf: (answer: T) => string | null = () => null,
 ): Promise<T> {
   let untilMs = ports.clock.nowMs() + timeoutMs;
   const seen = new Set<string | null>([null]);
   while (true) {
-    const answer = await read();
+    const askedAtMs = ports.clock.nowMs();
+    const answer = await read(POLL_MS);
     const progress = progressOf(answer);
     if (!seen.has(progress)) untilMs = ports.clock.nowMs() + timeoutMs;
     seen.add(progress);
-    if (isFinal(answer) || ports.clock.nowMs() >= untilMs || !(await sleepUnlessInterrupted(ports, POLL_MS)))
+    if (isFinal(answer) || ports.clock.nowMs() >= untilMs || !(await sleepUntil(ports, askedAtMs + POLL_MS)))
       return answer;
   }
+}
+
+/** Sleeps until this time of the monotonic clock, if it lies ahead. Returns false if Ctrl-C was pressed. */
+export function sleepUntil(ports: CliPorts, atMs: number): Promise<boolean> {
+  return sleepUnlessInterrupted(ports, Math.max(0, atMs - ports.clock.nowMs()));
 }
 
 /**

@@ -66,7 +66,8 @@ async function awaitRulesApplied(
     members.filter(({ name, state }) => state === wantedState && isAwaited(name));
   const isFinal = (hba: HbaDocument) =>
     membersInState(hba, "refused").length > 0 || membersInState(hba, "pending").length === 0;
-  const hba = await waitUntil(ports, RULES_APPLIED_WAIT_MS_MAX, () => client.get("/v1/access/hba"), isFinal);
+  const read = (waitMs: number) => client.get("/v1/access/hba", { waitMs });
+  const hba = await waitUntil(ports, RULES_APPLIED_WAIT_MS_MAX, read, isFinal);
   const [refused] = membersInState(hba, "refused");
   if (refused !== undefined)
     throw new CliError(EXIT.failed, `The rules are committed, but on ${refused.name} ${refused.problem}`);

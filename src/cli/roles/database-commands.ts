@@ -33,7 +33,7 @@ export function databaseCommand(ports: CliPorts) {
       "Drops a database and everything in it, once: a restored or later database with that name is kept. It closes only the poolers' idle connections, and waits until nobody else is connected.",
     dropWarning: (name) => `This drops the database ${name} with everything in it.`,
     readAll: (client) => client.get("/v1/access/databases"),
-    read: (client, name) => client.get(DATABASE_PATH, { params: { name } }),
+    read: (client, name, waitMs) => client.get(DATABASE_PATH, { params: { name }, waitMs }),
     patch: (client, name, body: DatabaseRequest) => client.patch(DATABASE_PATH, { params: { name }, body }),
     forget: (client, name) => client.delete(DATABASE_PATH, { params: { name } }),
     itemsOf: (document) => document.databases,

@@ -55,7 +55,7 @@ export interface DeclaredCommandConfig<
   /** Returns the warning that is shown before a drop. */
   readonly dropWarning: (name: string) => string;
   readonly readAll: (client: Client) => Promise<Many>;
-  readonly read: (client: Client, name: string) => Promise<One>;
+  readonly read: (client: Client, name: string, waitMs?: number) => Promise<One>;
   readonly patch: (client: Client, name: string, body: Request) => Promise<One>;
   readonly forget: (client: Client, name: string) => Promise<Many>;
   readonly itemsOf: (many: Many) => readonly One[];
@@ -105,7 +105,7 @@ export function declaredCommands<
     const [[, , name]] = names;
     const client = await openClient(ports, options);
     const existed = await checkNames(ports, client, options, ...names);
-    const read = () => kind.read(client, name);
+    const read = (waitMs?: number) => kind.read(client, name, waitMs);
     const before = existed ? await read().catch(nullIfUndeclared) : null;
     const declared = await send(client);
     const result = options.wait ? await awaitDeclarationApplied(ports, noun, read) : declared;
@@ -147,7 +147,7 @@ export function declaredCommands<
       const destroysData = noun === "database" && existed !== false;
       await (destroysData ? confirmDataLoss : warnWithCountdown)(ports, options, kind.dropWarning(name));
       await client.delete(`/v1/access/${noun}s/:name`, { params: { name }, query: { drop: true } });
-      const read = () => kind.read(client, name);
+      const read = (waitMs?: number) => kind.read(client, name, waitMs);
       const result = options.wait ? await awaitDeclarationApplied(ports, noun, read) : await read();
       printResult(ports, options.output, result, (one) => renderDeclaration(kind, one, existed));
     });

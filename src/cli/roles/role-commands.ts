@@ -38,7 +38,7 @@ export function roleCommand(ports: CliPorts) {
     dropWarning: (name) =>
       `This drops the role ${name}: nobody can log in with it afterwards. Its open sessions continue until 'guacamole role disconnect' ends them.`,
     readAll: (client) => client.get("/v1/access/roles"),
-    read: (client, name) => client.get(ROLE_PATH, { params: { name } }),
+    read: (client, name, waitMs) => client.get(ROLE_PATH, { params: { name }, waitMs }),
     patch: (client, name, body: RoleRequest) => client.patch(ROLE_PATH, { params: { name }, body }),
     forget: (client, name) => client.delete(ROLE_PATH, { params: { name } }),
     itemsOf: (document) => document.roles,

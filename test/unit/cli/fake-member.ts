@@ -33,6 +33,8 @@ export interface FakeMember {
   readonly socketPath: string;
   /** What `run`, `supervise` and `demo` were called with. */
   readonly started: unknown[];
+  /** The paths of the reads that have asked to be held while a change is pending. */
+  readonly heldPaths: readonly string[];
   readonly interrupt: AbortController;
   guacamole(argv: readonly string[], over?: Partial<CliPorts>): Promise<Ran>;
   /** Called instead of waiting. Unless a test replaces it, the members apply the `pg_hba.conf` rules then. */
@@ -47,7 +49,15 @@ export async function startFakeMember(): Promise<FakeMember> {
   const directory = await mkdtemp(join(tmpdir(), "cli-"));
   const socketPath = join(directory, "api.sock");
   const fake = createFake();
-  const listener = await listenApi(checkedApi(fake.ports), { tcp: null, unixPath: socketPath });
+  const api = checkedApi(fake.ports);
+  const heldPaths: string[] = [];
+  const handle: typeof api.handle = (request, ...rest) => {
+    // The fake member's clock stands still, so a held request would never be answered.
+    if (request.headers.has("x-wait-ms")) heldPaths.push(new URL(request.url).pathname);
+    request.headers.delete("x-wait-ms");
+    return api.handle(request, ...rest);
+  };
+  const listener = await listenApi({ ...api, handle }, { tcp: null, unixPath: socketPath });
   if (!listener.ok) throw new Error(listener.error);
   const started: unknown[] = [];
   const interrupt = new AbortController();
@@ -60,6 +70,7 @@ export async function startFakeMember(): Promise<FakeMember> {
     fake,
     socketPath,
     started,
+    heldPaths,
     interrupt,
     onSleep: () => applyRules(member.fake),
     async guacamole(argv, over = {}) {
