@@ -21,6 +21,7 @@ import {
   SEGMENT_SIZES_MB,
 } from "./archive-bench.ts";
 import { CleanUps } from "./clean-ups.ts";
+import { type CommandTimes, commandsTable, measureCommands } from "./commands-bench.ts";
 import { ConsensusBench } from "./consensus/consensus-bench.ts";
 import { CONSENSUS_PARTS, type ConsensusPart, DURATIONS, FULL, HOUR_MS, QUICK } from "./consensus/effort.ts";
 import { drawLatencyOverLoad } from "./consensus/latency-plot.ts";
@@ -53,7 +54,15 @@ import type { Stage } from "./stage.ts";
 
 const LOAD_PARTS = ["throughput", "pooler", "transaction-pooler", "recovery", "cache"] as const;
 type Part =
-  ConsensusPart | (typeof LOAD_PARTS)[number] | "idle" | "hosts" | "major" | "archive" | "tenfold" | "leak";
+  | ConsensusPart
+  | (typeof LOAD_PARTS)[number]
+  | "idle"
+  | "hosts"
+  | "major"
+  | "commands"
+  | "archive"
+  | "tenfold"
+  | "leak";
 
 const ROOT = resolve(import.meta.dir, "../..");
 const PICTURE = join(import.meta.dir, "consensus/latency-over-load.svg");
@@ -72,6 +81,7 @@ ${DURATIONS.map(([part, quick, full]) => `    ${part.padEnd(20)} ${quick}; --ful
     recovery             throughput after a crash and a switchover, compared with Patroni: 9 min; --full: 15 min
     cache                the same with skewed reads of more data than a host has memory: 10 min; --full: 16 min
   major                  downtime of a major upgrade, compared with a bare pg_upgrade --link: 6 min; --full: 10 min
+  commands               how long everyday commands take, on a new cluster and on a large one: 2 min; --full: 4 min
   archive                archiving, checking and expiring WAL, compared with cp and sync (as root): 2 min; --full: 3 min
   tenfold                what each job costs at a usual size and at ten times that: 13 min; keeps ${KEPT_FIXTURES}
   leak                   memory at rest during a million health checks and 50,000 scrapes: 10 min; only if named
@@ -79,7 +89,7 @@ ${DURATIONS.map(([part, quick, full]) => `    ${part.padEnd(20)} ${quick}; --ful
 Without a name: everything else, quickly (about 70 min; --full: about 115 min).
 
   --full                 more rounds, more kills, longer loads
-  --rounds N             of each load, of each upgrade, and of each failure under pgbench; hosts: of each kind of failover (20)
+  --rounds N             of each load, of each upgrade, of each command, and of each failure under pgbench; hosts: of each kind of failover (20)
   --seconds N            idle (120), of each number of hosts (8), of each pgbench (6), or after a failure (9; cache: 10); warm-ups shrink with it
                          tenfold: the longest that a job is waited for (60; long jobs three times that)
   --dimensions A,B       of tenfold: ${Object.keys(DIMENSIONS).join(", ")}
@@ -167,6 +177,7 @@ async function main(parts: ReadonlySet<Part>): Promise<void> {
     if (parts.has("recovery")) results["recovery"] = await runRecovery();
     if (parts.has("cache")) results["cache"] = await runCache(setUps);
     if (parts.has("major")) results["major"] = await runMajor();
+    if (parts.has("commands")) results["commands"] = await runCommands();
     if (parts.has("archive")) results["archive"] = await runArchive();
     if (parts.has("tenfold")) results["tenfold"] = await runGrowth();
     if (parts.has("leak")) results["leak"] = await runLeak();
@@ -314,6 +325,13 @@ async function runMajor(): Promise<MajorReport> {
   return report;
 }
 
+async function runCommands(): Promise<CommandTimes> {
+  const rounds = chosen("rounds", flags.full ? 15 : 7);
+  const times = await measureCommands(rounds, directory, cleanUps);
+  await conclude("commands", commandsTable(times), [versionOf(BINARY), `rounds: ${rounds}`]);
+  return times;
+}
+
 async function runArchive(): Promise<{ times: readonly ArchiveTimes[]; pipelines: PipelineTimes[] }> {
   const rounds = chosen("rounds", flags.full ? 100 : 30);
   const times = measureArchive(BINARY, directory, rounds);
@@ -365,6 +383,7 @@ function chosenParts(names: readonly string[]): ReadonlySet<Part> {
     "hosts",
     ...LOAD_PARTS,
     "major",
+    "commands",
     "archive",
     "tenfold",
   ];
