@@ -3,6 +3,7 @@ import type { MemberId } from "../../base/ids.ts";
 import { isNeverSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
 import type { PrimaryStatus } from "../../cluster/observation.ts";
+import { delayOf } from "../../cluster/replication/delays.ts";
 import type { EpochState } from "../../cluster/safety/epoch-state.ts";
 import {
   STANDBY_STUCK_MS,
@@ -41,6 +42,8 @@ export function workingStandbyIds(
       (member) =>
         member.id !== reign.primaryId &&
         shouldRun(member) &&
+        // A delayed standby reads the archive, so it acknowledges nothing, whatever the rule says.
+        delayOf(view.state.spec, member.name) === null &&
         (mayAnyJoin || !isNeverSynchronous(view.state, member)),
     )
     .filter((member) => isReceivingWal(view, reign, primary, member))

@@ -200,3 +200,9 @@ test.each([
   const view = clusterView(clusterState(), { ...HEALTHY, m1: { postgres }, m3 });
   expect(decideSyncStandbys(view, reign(), postgres)?.reason).toBe(reason);
 });
+
+test("a delayed standby is not counted on, even if the next primary has no other", () => {
+  const spec = { ...DEFAULT_SPEC, replication: { delays: { m3: { ms: 60_000 } } } };
+  const state = clusterState({ spec, reign: reign({ cohort: cohort(1, "m2") }) });
+  expect(predictLoss(snapshotOf(NOT_STREAMING, state), [id("m1")]).writes).toBe("blocked");
+});
