@@ -39,15 +39,18 @@ async function startAndResume(story: ManualHosts, primary: DebianHost): Promise<
 }
 
 describeManual(import.meta.path, {}, (part) => {
-  part("the repair outlasts a failover right after it", async (story) => {
+  part("the repair works with a pending limit, and outlasts a failover right after it", async (story) => {
     await story.startCluster();
     await story.startLedger();
-    const primary = await lock(story, "ALTER ROLE postgres NOLOGIN", "not permitted to log in");
+    await succeed(story.host("m1"), "guacamole config set max_connections=150");
+    const first = await lock(story, "ALTER ROLE postgres NOLOGIN", "not permitted to log in");
     await story.seen("all members report it", ({ warnings }) =>
       warnings.some(({ code, text }) => code === "superuser-locked-out" && text.includes("m1, m2, m3")),
     );
-    expect(await succeed(primary, REQUEST, { exitCode: 3 })).toContain("'Repair the superuser'");
+    expect(await succeed(first, REQUEST, { exitCode: 5 })).toContain("'Repair the superuser'");
 
+    await page.run("restart", first);
+    const primary = await story.primary();
     await stop(primary);
     expect(await runAlone(primary, "ALTER ROLE mistyped LOGIN", 1)).toContain("does not exist");
     await runAlone(primary, page.code(LOGIN));

@@ -108,7 +108,6 @@ export const PROBLEM_MEANINGS = {
   "stale-rule": "Somebody else has changed or removed this pg_hba.conf rule.",
   "start-failed": "The member has formed or joined a cluster, and then could not start.",
   starting: "This member is starting, and does not know the cluster state yet.",
-  "superuser-locked-out": "guacamole cannot log in as superuser on the primary.",
   "terminal-only": "A console ticket does not give access to this route.",
   "ticket-expired": "The console ticket has expired.",
   "ticket-required": "This route needs a console ticket.",

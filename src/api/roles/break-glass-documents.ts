@@ -78,10 +78,11 @@ export const BreakGlassSchema = t.Object(
       t.Object({
         name: t.String(),
         state: t.Union([t.Literal("open"), t.Literal("over"), t.Literal("pending"), t.Literal("unknown")], {
-          description: "open: the role can log in there",
+          description: "open: that member admits the role, and if it is the primary, has created it",
         }),
         remainingSeconds: orNull(t.Number({ description: "The time left, by that member's clock" })),
         problem: orNull(t.String({ description: "What is wrong on that member" })),
+        database: orNull(t.String({ description: "The database that guacamole itself connects to there" })),
       }),
     ),
   },

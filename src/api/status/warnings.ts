@@ -53,7 +53,6 @@ import { describeReplicaIdentityProblems } from "../replication/describe-stopped
 import { describeSubscriptionProblems } from "../replication/describe-subscriptions.ts";
 import { describeRotationLockouts } from "../roles/describe-lockouts.ts";
 import { describeRestoredRoles } from "../roles/describe-restored-roles.ts";
-import { superuserRepairHint } from "../roles/locked-superuser.ts";
 import { describeUnreadySite } from "../site/describe-readiness.ts";
 import { describeSiteWarnings } from "../site/describe-site.ts";
 import { describeUnsynchronizedSlots } from "../site/handover-slots.ts";
@@ -404,7 +403,7 @@ function describeSuperuserLoginProblems(snapshot: ClusterSnapshot): Warning[] {
       code: "superuser-locked-out",
       reporters: group.map(({ name }) => name),
       text: `guacamole cannot log in to PostgreSQL as superuser on ${group.map(({ name }) => name).join(", ")}: ${why}. Failover works, but changes to managed roles and break-glass access do not.`,
-      hint: superuserRepairHint(remedy),
+      hint: `As another superuser, on the primary: ${remedy}. If there is none, use single-user mode: see 'Repair the superuser' in docs/guide/troubleshooting.md.`,
     };
   });
 }

@@ -40,19 +40,19 @@ function approveCommand(ports: CliPorts) {
   const command = clientCommand("approve")
     .summary("approve somebody else's request")
     .description(
-      "Approves a request. It needs your own admin token: not the requesting token, nor one created by that token or since the request. The last approval waits for the login. If that does not work within 15 s, the access is revoked, and the command fails.",
+      "Approves a request. It needs your own admin token: not the requesting token, nor one created by that token or since the request. The last approval waits until the primary has created the role. After 15 s the command fails, and the access stays.",
     )
     .argument("<id>", "id of the request, or a prefix of it");
-  return withWaitOptions(command, "the login works", "the approval is accepted")
+  return withWaitOptions(command, "the primary has created the role", "the approval is accepted")
     .addHelpText("after", "\nExample:\n  guacamole break-glass approve 3f2a")
     .action(async (id, options) => {
       const client = await openClient(ports, options);
       const approved = await client.post(`${PATH}/:id/approve`, {
         params: { id: await resolveGrantId(client, id) },
       });
-      const { grant, doubt } = await awaitLogin(ports, client, approved, options.wait);
+      const { grant, failure } = await awaitLogin(ports, client, approved, options.wait);
       printResult(ports, options.output, grant, (each) => renderGrants([each]));
-      if (doubt !== undefined) throw doubt;
+      if (failure !== undefined) throw failure;
     });
 }
 

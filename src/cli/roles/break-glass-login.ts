@@ -1,4 +1,4 @@
-/** Waits until the login of a break-glass access works, for the commands that open the access. */
+/** Waits until the primary has created the role of a break-glass access, for the commands that open the access. */
 import type { BreakGlassDocument } from "../../api/roles/break-glass-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
@@ -8,22 +8,23 @@ import { waitUntil } from "../client/wait.ts";
 
 export const PATH = "/v1/access/break-glass";
 
-/** How long a command waits for the login. The members usually enable it within a second or two. */
+/** How long a command waits for the role. The primary usually creates it within a second or two. */
 const LOGIN_WAIT_MS_MAX = 15_000;
 
 export interface LoginProgress {
   readonly grant: BreakGlassDocument;
   /** The cluster's status, with the addresses for the `psql` command. Null if it could not be read. */
   readonly cluster: ClusterDocument | null;
-  /** Whether the login works on the primary. */
+  /** Whether the primary has created the role, and admits it. No login is tried. */
   readonly isOpen: boolean;
-  /** Set if no member could say whether the login works. The command throws it after printing its result. */
-  readonly doubt?: CliError;
+  /** Set if the role is missing, or no member could say. The command throws it after printing its result. */
+  readonly failure?: CliError;
 }
 
 /**
- * Waits for the login, unless the access still needs approvals or `shouldWait` is false.
- * @throws {CliError} if the login does not work in time. The access is revoked, so that it cannot open later.
+ * Waits for the role, unless the access still needs approvals or `shouldWait` is false.
+ * An access that is late stays, because it may still open, and its approvals would be lost.
+ * @throws {CliError} if the access ends meanwhile.
  */
 export async function awaitLogin(
   ports: CliPorts,
@@ -44,41 +45,37 @@ export async function awaitLogin(
     await waitUntil(ports, LOGIN_WAIT_MS_MAX, read, isFinal);
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
-    const message = `It is unknown whether the login works: ${error.message}`;
-    const doubt = new CliError(EXIT.unknown, message, "'guacamole break-glass list' shows where it does.");
-    return isLoginExpected ? { ...progress, doubt } : progress;
+    const message = `It is unknown whether the role was created: ${error.message}`;
+    const failure = new CliError(
+      EXIT.unknown,
+      message,
+      "'guacamole break-glass list' shows where it is open.",
+    );
+    return isLoginExpected ? { ...progress, failure } : progress;
   }
-  if (isLoginExpected && !progress.isOpen) throw await revokeUnusable(client, progress);
-  return progress;
+  if (!isLoginExpected || progress.isOpen) return progress;
+  const { ended } = progress.grant;
+  if (ended !== null)
+    throw new CliError(EXIT.failed, `The access has ended before its login worked: ${ended.why}.`);
+  return { ...progress, failure: notOpenError(progress) };
 }
 
-function onPrimary({ members }: BreakGlassDocument, cluster: ClusterDocument | null) {
+export function onPrimary({ members }: BreakGlassDocument, cluster: ClusterDocument | null) {
   return members.find(({ name }) => name === cluster?.reign?.primary);
 }
 
-/** Revokes an access whose login does not work. @returns the error with which the command ends. */
-async function revokeUnusable(client: Client, { grant, cluster }: LoginProgress): Promise<CliError> {
-  if (grant.ended !== null)
-    return new CliError(EXIT.failed, `The access has ended before its login worked: ${grant.ended.why}.`);
+function notOpenError({ grant, cluster }: LoginProgress): CliError {
   const primary = onPrimary(grant, cluster);
   const cause =
     primary === undefined
-      ? "The login does not work, because there is no primary"
-      : `The login does not work on the primary ${primary.name}: ${primary.problem ?? "it has not created the role"}`;
-  try {
-    await client.delete(`${PATH}/:id`, { params: { id: grant.id } });
-  } catch (error) {
-    if (!(error instanceof CliError)) throw error;
-    return new CliError(
-      EXIT.failed,
-      `${cause}. Revoking the access has failed too: ${error.message}`,
-      `Run 'guacamole break-glass revoke ${grant.id}'.`,
-    );
-  }
+      ? "The login does not work yet, because there is no primary"
+      : `The login does not work yet on the primary ${primary.name}: ${primary.problem ?? "it has not created the role"}`;
+  const remedy =
+    cluster?.warnings.find(({ code }) => code === "superuser-locked-out")?.hint ??
+    "On a member's host, 'guacamole break-glass local --reason TEXT' needs no primary.";
   return new CliError(
     EXIT.failed,
-    `${cause}. The access was revoked.`,
-    cluster?.warnings.find(({ code }) => code === "superuser-locked-out")?.hint ??
-      "Fix what 'guacamole status' shows, and request access again. On a member's host, 'guacamole break-glass local --reason TEXT' needs no primary.",
+    `${cause}.`,
+    `The access stays, and can still open: 'guacamole break-glass list' shows when, and 'guacamole break-glass revoke ${grant.id}' ends it. ${remedy}`,
   );
 }

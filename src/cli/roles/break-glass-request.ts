@@ -1,26 +1,26 @@
 /**
- * The command `guacamole break-glass request`. It waits until the login works, and prints the `psql` command
+ * The command `guacamole break-glass request`. It waits until the role exists, and prints the `psql` command
  * for it.
  */
-import type { NewBreakGlassDocument } from "../../api/roles/break-glass-documents.ts";
+import type { BreakGlassDocument, NewBreakGlassDocument } from "../../api/roles/break-glass-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { parseSeconds } from "../client/typed-values.ts";
 import { withWaitOptions } from "../client/wait.ts";
 import { connectionString, quoteForShell } from "../status/connection-string.ts";
-import { awaitLogin, type LoginProgress, PATH } from "./break-glass-login.ts";
+import { awaitLogin, type LoginProgress, onPrimary, PATH } from "./break-glass-login.ts";
 
 export function requestCommand(ports: CliPorts) {
   const command = clientCommand("request")
     .summary("request access; the password is shown once")
     .description(
-      "Requests a superuser, waits until it can log in, and prints its password and the psql command, which asks for it. The password is shown once and never stored. If the policy requires approvals, the login works as soon as they are given. If the login does not work within 15 s, the access is revoked, and the command fails.",
+      "Requests a superuser, waits until the primary has created it, and prints its password and the psql command, which asks for it. The password is shown once and never stored. If the policy requires approvals, the role is created as soon as they are given. If the role is not created within 15 s, the command prints the password and fails, and the access stays. The command does not try to log in.",
     )
     .requiredOption("--reason <text>", "the reason, for the audit trail")
     .requiredOption("--from <address>", "the IP address of the client, as PostgreSQL sees it")
     .option("--for <duration>", "how long: 90s, 30m, 2h (default: set by the policy)", parseSeconds);
-  return withWaitOptions(command, "the login works", "the request is accepted")
+  return withWaitOptions(command, "the primary has created the role", "the request is accepted")
     .addHelpText(
       "after",
       '\nExamples:\n  guacamole break-glass request --reason "INC-4711: orders are stuck" --from 10.0.0.7 --for 30m\n  guacamole break-glass request --reason INC-4711 --from 10.0.0.7 --output json | jq -r .password',
@@ -35,12 +35,12 @@ export function requestCommand(ports: CliPorts) {
       printResult(ports, options.output, { ...created, ...progress.grant }, () =>
         renderNewGrant(created, progress),
       );
-      // The password is stored nowhere, so it is printed even if the login is in doubt.
-      if (progress.doubt !== undefined) throw progress.doubt;
+      // The password is stored nowhere, so it is printed even if the command fails.
+      if (progress.failure !== undefined) throw progress.failure;
     });
 }
 
-function renderNewGrant(created: NewBreakGlassDocument, { cluster, isOpen }: LoginProgress): string {
+function renderNewGrant(created: NewBreakGlassDocument, { grant, cluster, isOpen }: LoginProgress): string {
   const expiry = `until ${created.expiresAt ?? "-"}, by each member's own clock`;
   const openText =
     created.state === "waiting"
@@ -55,7 +55,7 @@ function renderNewGrant(created: NewBreakGlassDocument, { cluster, isOpen }: Log
     `  from      ${created.address}, over TLS (sslmode=require)`,
     `  open      ${openText}`,
     `  id        ${created.id}`,
-    ...(cluster === null ? [] : ["", `  ${psqlLine(created, cluster)}`]),
+    ...(cluster === null ? [] : ["", `  ${psqlLine(grant, cluster)}`]),
     "",
   ].join("\n");
 }
@@ -64,10 +64,10 @@ function renderNewGrant(created: NewBreakGlassDocument, { cluster, isOpen }: Log
  * Returns the `psql` command, because in an emergency nobody should have to put it together. psql asks for the
  * password, which so stays out of the shell's history.
  */
-function psqlLine({ role }: NewBreakGlassDocument, cluster: ClusterDocument): string {
+function psqlLine(grant: BreakGlassDocument, cluster: ClusterDocument): string {
   const dsn = connectionString(cluster, {
-    user: role,
-    database: "postgres",
+    user: grant.role,
+    database: onPrimary(grant, cluster)?.database ?? "postgres",
     // Without a primary, the user can still read from a standby.
     role: cluster.reign === null ? "any" : "primary",
     format: "libpq",

@@ -50,6 +50,8 @@ export type BreakGlassStep =
  * How long an ended grant is still sent to the supervisor, so that `pg_hba.conf` keeps rejecting its role.
  */
 const REJECT_ENDED_GRANT_MS = 3_600_000;
+/** How long a role that is already locked may stay, so that a new grant's role is created first. */
+const NEW_GRANT_PRIORITY_MS = 15_000;
 
 /** Returns the member's next steps, in order. Each step can be repeated without harm. */
 export function decideBreakGlass(view: BreakGlassView): readonly BreakGlassStep[] {
@@ -100,7 +102,15 @@ function decideRoles(view: BreakGlassView): readonly BreakGlassStep[] {
   const { isPrimary, roles, grants } = view;
   if (!isPrimary || roles === null) return [];
   const activeGrants = grants.filter((grant) => isActive(view, grant));
-  const closeSteps = roles.flatMap(({ name }): BreakGlassStep[] =>
+  // A removal can wait for the application's locks, and somebody in an emergency is waiting for the new role.
+  const isRoleAwaited = grants.some(
+    (grant) =>
+      isOpen(grant) &&
+      view.knownMs(grant.id) < NEW_GRANT_PRIORITY_MS &&
+      !roles.some(({ name }) => name === grant.role),
+  );
+  const rolesDue = isRoleAwaited ? roles.filter((role) => role.isOpen) : roles;
+  const closeSteps = rolesDue.flatMap(({ name }): BreakGlassStep[] =>
     activeGrants.some(({ role }) => role === name)
       ? []
       : [{ kind: "close-role", role: name, reason: whyNoActiveGrant(view, name) }],

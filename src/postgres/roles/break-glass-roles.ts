@@ -42,9 +42,13 @@ export class BreakGlassRoles {
     this.#options = options;
   }
 
+  get database(): string {
+    return this.#options.home().database;
+  }
+
   /** Returns every role whose name has the break-glass prefix. Rejects if PostgreSQL does not answer. */
   list(): Promise<readonly BreakGlassRole[]> {
-    return this.#withSession(this.#options.home().database, async (sql) => {
+    return this.#withSession(this.database, async (sql) => {
       await sql.unsafe("SET statement_timeout = '5s'");
       return [...(await sql.unsafe<BreakGlassRole[]>(LIST_ROLES_QUERY, [BREAK_GLASS_PREFIX]))];
     });
@@ -52,7 +56,7 @@ export class BreakGlassRoles {
 
   /** Creates the role if it is missing, and makes it a superuser that can log in until `validUntilMs`. */
   open(role: string, verifier: string, validUntilMs: number): Promise<void> {
-    return this.#withSession(this.#options.home().database, async (sql) => {
+    return this.#withSession(this.database, async (sql) => {
       for (const statement of SESSION_SETUP) await sql.unsafe(statement);
       const name = quoteSqlIdentifier(role);
       await sql.begin(async (transaction) => {
@@ -74,6 +78,9 @@ export class BreakGlassRoles {
         // The role must be able to write even on an isolated primary, where sessions are read-only by
         // default.
         await transaction.unsafe(`ALTER ROLE ${name} SET default_transaction_read_only = off`);
+        // A missing library that is set for all roles would refuse the login. The value names a library that
+        // every installation has, because PostgreSQL takes '' for the name of a file.
+        await transaction.unsafe(`ALTER ROLE ${name} SET session_preload_libraries = plpgsql`);
       });
     });
   }
@@ -93,7 +100,7 @@ export class BreakGlassRoles {
    */
   async close(role: string, onNewlyPrivileged: (names: readonly string[]) => void): Promise<void> {
     const name = quoteSqlIdentifier(role);
-    const databases = await this.#withSession(this.#options.home().database, async (sql) => {
+    const databases = await this.#withSession(this.database, async (sql) => {
       for (const statement of SESSION_SETUP) await sql.unsafe(statement);
       const newlyPrivileged = await readNewlyPrivilegedRoles(sql, role);
       if (newlyPrivileged.length > 0) onNewlyPrivileged(newlyPrivileged);
@@ -115,7 +122,7 @@ export class BreakGlassRoles {
         await sql.unsafe(`DROP OWNED BY ${name}`);
       });
     }
-    await this.#withSession(this.#options.home().database, async (sql) => {
+    await this.#withSession(this.database, async (sql) => {
       for (const statement of SESSION_SETUP) await sql.unsafe(statement);
       await sql.unsafe(`DROP ROLE IF EXISTS ${name}`);
     });

@@ -114,6 +114,12 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       server.sql("DROP ROLE other_superuser");
     });
 
+    test("logs in although all roles are set to preload a missing library", () => {
+      server.sql("ALTER ROLE ALL SET session_preload_libraries = missing");
+      const reset = connect(server, "guacamole_bg_a", {}, "ALTER ROLE ALL RESET session_preload_libraries");
+      expect(reset).toEqual({ said: "", code: 0 });
+    });
+
     test("logs its statements, and never the verifier", async () => {
       connect(server, "guacamole_bg_a", {}, "SELECT 'seen ' || 'in the log'");
       const log = readFileSync(server.paths.postgresLogFile, "utf8");

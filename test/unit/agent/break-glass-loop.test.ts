@@ -69,6 +69,7 @@ class Host {
         onEvent: () => () => undefined,
       },
       roles: {
+        database: "template1",
         list: async () => this.roles,
         open: async (role) => this.#do(`open ${role}`),
         close: async (role, onLeftBehind) => {
@@ -120,7 +121,11 @@ test("the supervisor guards the grant before the role is created", async () => {
   expect(host.done).toEqual(["guard"]);
   await host.iterate();
   expect(host.done).toEqual(["guard", "open guacamole_bg_1"]);
-  expect(host.loop.reports().breakGlass).toMatchObject({ grants: [{ id: "g1" }], problem: null });
+  expect(host.loop.reports().breakGlass).toMatchObject({
+    grants: [{ id: "g1" }],
+    problem: null,
+    database: "template1",
+  });
 });
 
 test("the primary reports a grant only once its role is open", async () => {

@@ -20,13 +20,14 @@ test("a request ends when the primary lets the role in, with the whole command",
     const { fake } = member;
     const held = (fake.state?.breakGlass ?? []).map(({ id, role }) => ({ id, role, why: null }));
     const grants = held.map((each) => ({ ...each, durationMs: 9, expiresAtMs: 9, remainingMs: 60_000 }));
-    const breakGlass = { problem: null, grants };
+    const breakGlass = { problem: null, grants, database: "template1" };
     if (looks === 3 && fake.local !== null) fake.local = { ...fake.local, breakGlass };
   };
   const { code, out } = await member.guacamole(request);
   const role = member.fake.state?.breakGlass?.[0]?.role;
   expect([code, looks]).toEqual([0, 3]);
   expect(out).toContain(`\n  psql 'postgresql://${role}@m1.test:5432,`);
+  expect(out).toContain("/template1?");
   expect(out).toMatch(/target_session_attrs=read-write&connect_timeout=5&.*&sslmode=require'\n/);
   expect(out.split(/password +(\S+)/.exec(out)?.[1] ?? "")).toHaveLength(2);
   expect(out).not.toContain(wording("not-yet"));
@@ -50,16 +51,18 @@ async function requestOfAnother(): Promise<string> {
   return grant.id;
 }
 
-test("a request whose login does not work fails with the cause, and is revoked", async () => {
+test("a request whose login does not work fails with the cause, and stays", async () => {
   reportOnPrimary({ breakGlass: { grants: [], problem: "the disk is full" } });
   const { code, out, err } = await member.guacamole(request);
-  expect([code, out, ends()]).toEqual([5, "", ["revoked"]]);
+  expect([code, ends()]).toEqual([5, [null]]);
+  expect(out).toContain("password  ");
+  expect(err).toContain(`break-glass revoke ${member.fake.state?.breakGlass?.[0]?.id}`);
   expect(err).toContain("the disk is full");
 });
 
-test("a last approval whose login does not work fails, and is revoked", async () => {
+test("a last approval whose login does not work fails, and stays", async () => {
   const { code } = await member.guacamole(["break-glass", "approve", await requestOfAnother()]);
-  expect([code, ends()]).toEqual([5, ["revoked"]]);
+  expect([code, ends()]).toEqual([5, [null]]);
 });
 
 test("a request that does not wait prints the password, and stays", async () => {
@@ -78,18 +81,9 @@ test("the password is printed, with an unknown result, if the member stops answe
   expect(out).toContain("password  ");
 });
 
-test("nothing is granted while the superuser is locked, and the refusal names the repair", async () => {
-  const id = await requestOfAnother();
-  const before = member.fake.state?.breakGlass;
+test("a report of a locked superuser refuses nothing, and the failure names the repair", async () => {
   reportOnPrimary({ entry: { why: "it may not log in", remedy: "ALTER ROLE postgres LOGIN" } });
-  for (const command of [
-    request,
-    ["break-glass", "approve", id],
-    ["break-glass", "extend", id, "--by", "1m"],
-  ]) {
-    const { code, err } = await member.guacamole(command);
-    expect(code).toBe(3);
-    expect(err).toMatch(/it may not log in.*ALTER ROLE postgres LOGIN.*single-user mode/s);
-  }
-  expect(member.fake.state?.breakGlass).toEqual(before);
+  const { code, err } = await member.guacamole(request);
+  expect([code, ends()]).toEqual([5, [null]]);
+  expect(err).toMatch(/ALTER ROLE postgres LOGIN.*'Repair the superuser'/s);
 });

@@ -75,6 +75,15 @@ describe("a member with a break-glass grant", () => {
     expect(steps({ grants: [], guarded: [], roles: [FOUND] })).toEqual(["close-role"]);
   });
 
+  test("creates its role before it removes a locked one, but locks an open one first", () => {
+    const locked = { ...FOUND, name: "guacamole_bg_old", isOpen: false };
+    expect(steps({ roles: [locked], guarded: [] })).toEqual(["guard g1"]);
+    expect(steps({ roles: [locked] })).toEqual(["open-role"]);
+    expect(steps({ roles: [locked, FOUND] })).toEqual(["close-role"]);
+    expect(steps({ roles: [locked], knownMs: () => HOUR })).toEqual(["close-role", "open-role"]);
+    expect(steps({ roles: [{ ...locked, isOpen: true }] })).toEqual(["close-role", "open-role"]);
+  });
+
   test("gives it to the supervisor on standbys too, and changes no roles there", () => {
     expect(steps({ guarded: [], isPrimary: false, roles: null })).toEqual(["guard g1"]);
     expect(steps({ isPrimary: false, roles: null })).toEqual([]);
