@@ -25,6 +25,8 @@ const HEARD_MS = 600;
 const PROMISE_MS = 90_000;
 /** A warning is needless if a commit is acknowledged in this time after the heartbeat timeout. */
 const WARNING_MS = 12_000;
+/** A sound standby can have this much more WAL than its last status shows. */
+const WAL_IN_FLIGHT_MAX = 20;
 
 /** Defects that last until somebody comes, which none of the random faults does. */
 const DEFECTS = {
@@ -183,6 +185,7 @@ function compare(simulation: Simulation, lost: Host, answers: readonly Answer[],
   const stored = primaryWal();
   const commits = simulation.acknowledged.filter((record) => stored.has(record));
   const wereCommitsBlocked = world.leader?.process?.decision?.reason === "quorum-lost";
+  const hasTinyLagLimit = spec.durability.mode === "async" && spec.durability.maxLagBytes < WAL_IN_FLIGHT_MAX;
   lose(world, lost);
   // A primary that has a lease acknowledges commits until the lease ends, whoever is lost.
   if (reign?.primaryId !== lost.id && needsLease(world.latest))
@@ -210,7 +213,8 @@ function compare(simulation: Simulation, lost: Host, answers: readonly Answer[],
     if (answer.writes === "available" && answer.loss === null && isCommitLost)
       fail("a false promise of no loss");
     if (!moment.isSettled) continue;
-    if (answer.writes === "blocked" && haveWritesReturned && !wereCommitsBlocked)
+    const isLagByChance = hasTinyLagLimit && answer.reason === "successor-too-far-behind";
+    if (answer.writes === "blocked" && haveWritesReturned && !wereCommitsBlocked && !isLagByChance)
       fail("a needless warning of blocked writes");
     if (answer.writes === "available" && answer.loss !== null && !isLossRecorded)
       fail("a needless warning of a loss");

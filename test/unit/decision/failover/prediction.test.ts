@@ -164,7 +164,7 @@ describe("a standby that streams, but that the primary cannot connect to", () =>
 });
 
 test("a primary whose PostgreSQL is down still counts for the majority", () => {
-  const stopped = { postgres: { kind: "stopped" } };
+  const stopped = { postgres: { kind: "stopped" } } as Seen;
   const gone = { postgres: standby(), silentMs: 60_000 };
   expect(predictLoss(snapshotOf({ m1: stopped, m3: gone }), [])).toMatchObject({
     isMajorityLeft: true,
