@@ -10,6 +10,7 @@ import type { Clock } from "../base/clock.ts";
 import { type StartedProcess, signalProcess, startedProcessOf } from "../system/own-processes.ts";
 import { type ProgramOptions, type ProgramResult, runProgram, serverEnvironment } from "../system/program.ts";
 import type { Limit } from "../system/program-limit.ts";
+import { replaySpoolVariables } from "./backup/replay-spool.ts";
 
 /**
  * The settings of a scratch server. They are passed on the command line, which ALTER SYSTEM cannot override,
@@ -98,7 +99,7 @@ export function runScratch(scratch: ScratchOptions & Limit, statement?: string):
     ...run,
     // Single-user mode uses `template0`, because users may have dropped `postgres` and `template1`.
     command: [join(binDirectory, "postgres"), ...(isSingleUser ? ["--single", ...args, "template0"] : args)],
-    environment: serverEnvironment(process.env, dataDirectory),
+    environment: { ...serverEnvironment(process.env, dataDirectory), ...replaySpoolVariables(dataDirectory) },
     ...(isSingleUser ? { input: `${statement}\n` } : {}),
   });
 }

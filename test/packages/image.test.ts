@@ -210,7 +210,7 @@ describeStory(
       await sql(story, "create table kept as select 'in the backup' as place");
       await command(story, "backup", "create");
       expect(await store.list("pgbackrest/backup/orders")).toContain((await backupsOf(story))[0]?.name ?? "");
-      configurePgBackRest(story, `${block("read-only")}\narchive-async=y`);
+      configurePgBackRest(story, "archive-async=y");
       await sql(story, "insert into kept values ('in the archive')");
       await sql(story, "select pg_create_restore_point('whole')");
       await sql(story, "drop table kept");

@@ -1,5 +1,7 @@
 /** Runs `restore_command` and `archive_command` for a single file, in the way that PostgreSQL runs them. */
 import { type ProgramResult, runProgram, serverEnvironment } from "../../system/program.ts";
+import { withoutQueueOptions } from "./pgbackrest.ts";
+import { replaySpoolVariables } from "./replay-spool.ts";
 
 export interface ArchiveFetch {
   readonly dataDirectory: string;
@@ -15,8 +17,8 @@ export interface ArchiveFetch {
   /** Additional environment variables for the command. */
   readonly environment?: Readonly<Record<string, string>>;
   /**
-   * Set if the following WAL files are requested right afterwards, so that the tool may prefetch them. If
-   * absent, the tool handles only this file.
+   * Set if the following WAL files are requested right afterwards, so that the tool may prefetch them. The
+   * caller must then use `withReplaySpool`. If absent, the tool handles only this file.
    */
   readonly isSequential?: true;
   /** The abort signal of the job that runs the command. If absent, the command gets a short deadline. */
@@ -46,7 +48,7 @@ const DEADLINE_MS = 60_000;
  * accepts only files that are waiting for PostgreSQL's archiver.
  *
  * Environment variables override the tools' configuration files, but not options in the command. If the
- * command has `--archive-async`, the variables only make the queue as short as possible.
+ * command still has `--archive-async`, the variables only make the queue as short as possible.
  */
 function noPrefetchEnvironment(command: string): Readonly<Record<string, string>> {
   return {
@@ -86,7 +88,8 @@ export function runWalCommand(
   const { dataDirectory: directory, wal, path, environment: extraVariables, signal } = run;
   const values: Readonly<Record<string, string>> = { p: path, f: wal, r: wal, "%": "%" };
   const command = ["/bin/sh", "-c", template.replaceAll(placeholders, (_all, name) => values[name] ?? "")];
-  const spoolVariables = run.isSequential === true ? {} : noPrefetchEnvironment(template);
+  const spoolVariables =
+    run.isSequential === true ? replaySpoolVariables(directory) : noPrefetchEnvironment(template);
   const environment = { ...serverEnvironment(process.env, directory), ...spoolVariables, ...extraVariables };
   const limit =
     signal === undefined
@@ -97,7 +100,9 @@ export function runWalCommand(
 
 /** Runs `restore_command` for one file. @returns how the command failed, or null if it succeeded. */
 export async function runRestoreCommand(fetch: ArchiveFetch): Promise<FetchFailure | null> {
-  const run = await runWalCommand(fetch.restoreCommand, /%([pfr%])/g, fetch);
+  const { restoreCommand, isSequential } = fetch;
+  const command = isSequential === true ? restoreCommand : withoutQueueOptions(restoreCommand);
+  const run = await runWalCommand(command, /%([pfr%])/g, fetch);
   if (run.ok) return null;
   const { exitCode = null, message, stderr } = run.error;
   return { exitCode, said: exitCode === null ? stderr : message.slice(message.indexOf(": ") + 2) };

@@ -75,7 +75,7 @@ export function withoutWarnings(output: string): string {
 
 /** The highest limit that pgBackRest accepts. */
 const UNLIMITED_QUEUE = { PGBACKREST_ARCHIVE_PUSH_QUEUE_MAX: "4PB" };
-/** Matches the options of `archive-push` that are about the queue of PostgreSQL's archiver. */
+/** Matches the options of `archive-push` and `archive-get` that are about their queues. */
 const QUEUE_OPTION = / --(?:archive-async|(?:spool-path|archive-(?:push-)?queue-max)[= ][\w./-]+)(?=\s|$)/g;
 
 /**
@@ -84,10 +84,14 @@ const QUEUE_OPTION = / --(?:archive-async|(?:spool-path|archive-(?:push-)?queue-
  * the command would override the variable.
  */
 export function asSinglePush(command: string) {
+  return { command: withoutQueueOptions(command), environment: UNLIMITED_QUEUE };
+}
+
+/** Removes the options that would make pgBackRest pass a single WAL file through a spool. */
+export function withoutQueueOptions(command: string): string {
   const stripped = command.replaceAll(QUEUE_OPTION, "");
   // pgBackRest refuses `--spool-path` without `--archive-async`, so a path that stays keeps both.
-  const canStrip = command.includes("archive-push") && !stripped.includes("--spool-path");
-  return { command: canStrip ? stripped : command, environment: UNLIMITED_QUEUE };
+  return /archive-(?:push|get)/.test(command) && !stripped.includes("--spool-path") ? stripped : command;
 }
 
 /**

@@ -17,6 +17,7 @@ import { quoteSetting } from "../parameters/render-config.ts";
 import { pauseSubscriptionsInCopy } from "../replication/pause-subscriptions.ts";
 import { ScratchServer, type ScratchServerOptions, type ScratchSettings } from "../scratch-server.ts";
 import { LOG_LINE_PREFIX, recoveryResultIn, wrongSegmentSizeIn } from "./recovery-log.ts";
+import { withReplaySpool } from "./replay-spool.ts";
 import { substitutePathPlaceholder } from "./shell-path.ts";
 import { type UnusableObject, unusableObjectsIn } from "./unusable-objects.ts";
 
@@ -82,7 +83,7 @@ export async function recoverBackup(recovery: BackupRecovery): Promise<{
   let log = "";
   // Each further attempt continues from the last restartpoint.
   for (let attempt: BackupRecovery | null = recovery; attempt !== null;) {
-    const unusable = await runServer(attempt);
+    const unusable = await withReplaySpool(recovery.dataDirectory, runServer.bind(null, attempt));
     const previousLogLength = log.length;
     log = readFileSync(logFile, "utf8");
     if (unusable !== null) return { isRecovered: true, log, unusable };

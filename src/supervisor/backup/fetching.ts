@@ -21,6 +21,7 @@ import {
   whyFetchedSegmentIsInvalid,
 } from "../../postgres/backup/archived-wal.ts";
 import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
+import { withReplaySpool } from "../../postgres/backup/replay-spool.ts";
 import { type ControlData, walSizesOf } from "../../postgres/control-data.ts";
 import { tablespacesOf } from "../../postgres/tablespaces.ts";
 import { parseWalSegment, type WalSegment, type WalSizes } from "../../postgres/wal/wal-segments.ts";
@@ -88,9 +89,11 @@ export class StandbyWalFetcher {
     };
     // The staging directory is removed after the task has ended, because a pledge that aborted the task must
     // not wait for the removal of thousands of files.
-    await task
-      .run(request.epoch, fetch)
-      .finally(() => rm(this.#stagingDirectory, { recursive: true, force: true }));
+    await withReplaySpool(this.#parts.paths.dataDirectory, () =>
+      task
+        .run(request.epoch, fetch)
+        .finally(() => rm(this.#stagingDirectory, { recursive: true, force: true })),
+    );
   }
 
   /**

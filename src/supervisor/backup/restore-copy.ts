@@ -9,6 +9,7 @@ import { firstSpaceShortage, type SpaceNeed, usedBytesIn } from "../../disk/disk
 import { hasMatchingManifest } from "../../postgres/backup/backup-manifest.ts";
 import { TABLESPACES_DIRECTORY } from "../../postgres/backup/backup-tablespaces.ts";
 import { pgbackrestEnvironment } from "../../postgres/backup/pgbackrest.ts";
+import { replaySpoolOf } from "../../postgres/backup/replay-spool.ts";
 import { substitutePathPlaceholder } from "../../postgres/backup/shell-path.ts";
 import { verifyFiles } from "../../postgres/backup/verify-files.ts";
 import { type ControlData, requireControlData } from "../../postgres/control-data.ts";
@@ -151,7 +152,11 @@ export async function copyBackup(options: CopyOptions, source: Source, signal: A
   const run = (...command: readonly string[]) =>
     runProgram({
       command,
-      environment: pgbackrestEnvironment(process.env, dataDirectory),
+      environment: {
+        ...pgbackrestEnvironment(process.env, dataDirectory),
+        // pgBackRest's `restore` empties the spool, so it must not find that of the live server.
+        PGBACKREST_SPOOL_PATH: replaySpoolOf(restoreDirectory),
+      },
       isBackground,
       ...jobProgramOptions(restoreProgramFile, signal, log),
     });

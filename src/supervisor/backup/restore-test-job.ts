@@ -52,10 +52,8 @@ import { RestoreProgress } from "./restore-progress.ts";
 import { recoverCopy } from "./restore-recovery.ts";
 import {
   copyServerOptionsOf,
-  NO_SPOOL_PREFIX,
   type RestoreTestRun,
   runRestoreTest,
-  withSeparateSpool,
   withSeparateTablespaces,
 } from "./run-restore-test.ts";
 import { searchWal } from "./search-wal.ts";
@@ -329,7 +327,7 @@ async function openCopy(
   const { paths, clock, signal, onProgress } = run;
   const options = withSeparateTablespaces(run);
   const logFile = join(paths.stateDirectory, "copy.log");
-  await copyBackup(options, withSeparateSpool(request.source), signal).catch((error: unknown) => {
+  await copyBackup(options, request.source, signal).catch((error: unknown) => {
     if (!(error instanceof CommandFailed)) throw error;
     // The command's output goes to a file, because it may contain a secret key and every `viewer` can read
     // the error message.
@@ -340,7 +338,7 @@ async function openCopy(
   onProgress("recovering");
   // WAL that is not archived yet is taken from the member's `pg_wal`.
   const copyFromMemberWal = `cp ${quoteForWalCommand(join(paths.dataDirectory, "pg_wal"))}/%f %p 2>/dev/null`;
-  const restoreCommand = `(${NO_SPOOL_PREFIX}${request.restoreCommand}\n) || ${copyFromMemberWal}`;
+  const restoreCommand = `(${request.restoreCommand}\n) || ${copyFromMemberWal}`;
   const { reached, missing } = await recoverCopy(options, { ...request, restoreCommand }, signal);
   // Access does not depend on the passwords and roles in the old data. The permissions of the socket are the
   // only access control.
@@ -357,7 +355,7 @@ async function openCopy(
     const lsn = parseLsn(target.kind === "lsn" ? target.value : "");
     const wal = {
       ...{ binDirectory: live.binDirectory, dataDirectory: paths.dataDirectory, directory: run.directory },
-      ...{ restoreCommand: `${NO_SPOOL_PREFIX}${request.restoreCommand}`, form: walSizesOf(control), signal },
+      ...{ restoreCommand: request.restoreCommand, form: walSizesOf(control), signal },
     };
     const readTransaction = async (rowsFile: string) =>
       lsn.ok && history !== undefined

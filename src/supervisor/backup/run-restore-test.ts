@@ -50,12 +50,6 @@ export interface RestoreTestRun extends CopyOptions {
   readonly onProgress: (phase: RestoreTestReport["phase"], text?: string, instructions?: string[]) => void;
 }
 
-/**
- * Shell prefixes that keep pgBackRest away from the spool directory of the live server. Without them
- * pgBackRest would share that server's spool and lock, and its `restore` would empty the spool.
- */
-const SEPARATE_SPOOL_PREFIX = "export PGBACKREST_SPOOL_PATH=%p.spool; ";
-export const NO_SPOOL_PREFIX = "export PGBACKREST_ARCHIVE_ASYNC=n; ";
 /** The name of the directory, next to the copy, that holds the copy's tablespaces. */
 const TABLESPACES_DIRECTORY = "tablespaces";
 const FILES_LISTED_MAX = 3;
@@ -122,10 +116,6 @@ export function copyServerOptionsOf(
   };
 }
 
-export function withSeparateSpool(source: RestoreTestRequest["source"]): RestoreTestRequest["source"] {
-  return source.kind === "command" ? { ...source, value: `${SEPARATE_SPOOL_PREFIX}${source.value}` } : source;
-}
-
 function summaryOf(findings: readonly CheckOutcome[]): string {
   const passed = findings.flatMap((each) => ("passed" in each ? [each.passed] : []));
   const skipped = findings.flatMap((each) => ("skipped" in each ? [each.skipped] : []));
@@ -140,7 +130,7 @@ function summaryOf(findings: readonly CheckOutcome[]): string {
 async function copyForTest(run: RestoreTestRun, request: RestoreTestRequest): Promise<void> {
   const { source, backup } = request;
   try {
-    await copyBackup(run, withSeparateSpool(source), run.signal);
+    await copyBackup(run, source, run.signal);
   } catch (error) {
     if (!(error instanceof CommandFailed))
       throw new Error(`the backup cannot be copied: ${messageOf(error)}. ${BACKUP_NOT_AT_FAULT}`);
@@ -168,7 +158,7 @@ function fetcherForTest(
   { restoreCommand }: RestoreTestRequest,
   cwd?: string,
 ) {
-  return fetcherOf(`${NO_SPOOL_PREFIX}${restoreCommand}`, paths.restoreDirectory, signal, cwd);
+  return fetcherOf(restoreCommand, paths.restoreDirectory, signal, cwd);
 }
 
 /**
@@ -198,7 +188,7 @@ async function recoverToRestorePoint(
   const recoveryOptions = {
     ...expected,
     target: { kind: "name", value: point.name },
-    restoreCommand: `${NO_SPOOL_PREFIX}${restoreCommand}`,
+    restoreCommand,
     isArchiveAlone: true,
     bearsDrops: true,
   } as const;

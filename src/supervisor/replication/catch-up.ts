@@ -17,6 +17,7 @@ import type { BackupToClone } from "../../cluster/replication/backup-clone.ts";
 import { segmentsBetween, whyFetchedSegmentIsInvalid } from "../../postgres/backup/archived-wal.ts";
 import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
 import { withAbsolutePath } from "../../postgres/backup/recover-backup.ts";
+import { withReplaySpool } from "../../postgres/backup/replay-spool.ts";
 import type { ReplicationConnection } from "../../postgres/conninfo.ts";
 import { type ControlData, walSizesOf } from "../../postgres/control-data.ts";
 import { writeDataFile } from "../../postgres/data-files.ts";
@@ -81,7 +82,7 @@ export async function catchUp(run: CatchUpRun): Promise<void> {
   const tablespaceLinks = join(dataDirectory, "pg_tblspc");
   chmodSync(tablespaceLinks, 0o500);
   try {
-    await replay(run, readLabel(dataDirectory));
+    await withReplaySpool(dataDirectory, () => replay(run, readLabel(dataDirectory)));
   } finally {
     chmodSync(tablespaceLinks, 0o700);
   }
