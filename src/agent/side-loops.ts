@@ -58,6 +58,8 @@ export interface SideLoop {
    * of its own.
    */
   readonly failureEvent?: string;
+  /** Returns true while nobody relies on the loop's work. Its failure is then only logged, as information. */
+  isBestEffort?(): boolean;
   /** The loop's driver, which sets this field itself. */
   driver?: LoopControl;
 }
@@ -158,6 +160,7 @@ export class SideLoops {
       if (driver.loop.reports !== undefined) reports.push(driver.reports());
       const { failure } = driver;
       if (failure === null || nowMs - failure.sinceMs < WARN_AFTER_MS || failureEvent !== undefined) continue;
+      if (driver.loop.isBestEffort?.() === true) continue;
       if (needsPostgres !== true || isPostgresUsable(status))
         failingLoops.push({ name, problem: failure.problem });
     }
@@ -318,8 +321,13 @@ export class LoopDriver implements LoopControl {
       problem === this.#lastProblem?.problem &&
       (this.#failure !== null || nowMs - this.#lastProblem.atMs < LOG_AGAIN_AFTER_MS);
     const isBug = error instanceof TypeError || error instanceof AssertionError;
+    const level = !isBug && this.loop.isBestEffort?.() === true ? "info" : "warn";
     if (!isAlreadyLogged)
-      this.#dependencies.log.warn(failureEvent, { loop, problem, ...(isBug ? { stack: error.stack } : {}) });
+      this.#dependencies.log[level](failureEvent, {
+        loop,
+        problem,
+        ...(isBug ? { stack: error.stack } : {}),
+      });
     this.#isLogged ||= !isAlreadyLogged;
     this.#lastProblem = { problem, atMs: nowMs };
     this.#failure = { problem, sinceMs: this.#failure?.sinceMs ?? nowMs };

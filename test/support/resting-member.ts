@@ -5,7 +5,7 @@ import { REPLICATION_ROLE } from "../../src/cluster/hba/hba-own.ts";
 import type { MemberStatus } from "../../src/cluster/observation.ts";
 import type { ChangeIndicators } from "../../src/cluster/probed-server.ts";
 import type { ObservedCatalog } from "../../src/cluster/roles/catalog.ts";
-import { NEW_CLUSTER_SPEC } from "../../src/cluster/spec/spec.ts";
+import { NEW_CLUSTER_CACHE, NEW_CLUSTER_SPEC } from "../../src/cluster/spec/spec.ts";
 import { powerfulRolesWithMemberships } from "../../src/decision/roles/powerful-roles.ts";
 import type { MemberPostgres } from "../../src/host/local-postgres.ts";
 import type { SupervisorLink } from "../../src/host/supervisor-link.ts";
@@ -32,7 +32,7 @@ const CATALOG: ObservedCatalog = {
   databases: new Map(),
 };
 export const STATE = clusterState({
-  spec: NEW_CLUSTER_SPEC,
+  spec: { ...NEW_CLUSTER_SPEC, cache: NEW_CLUSTER_CACHE },
   powerfulRoles: powerfulRolesWithMemberships(CATALOG),
   // Without names of hosts, which a program would be started for.
   members: [1, 2, 3].map((n) =>
@@ -148,6 +148,7 @@ export function postgresOf(name: string, clock: CountingClock): MemberPostgres {
       readStatus: name === "m1" ? asPrimary : STANDBY_SEEN,
       check: { connection: "works", write: "works", detail: null, limits: {} },
       archiver: null,
+      turnover: 0,
       keepSettings: {
         ownBytes: 2 ** 29,
         raisedBytes: null,
@@ -192,7 +193,10 @@ export function postgresOf(name: string, clock: CountingClock): MemberPostgres {
       clock.count("SQL idAges");
       return { transaction: young, multixact: young, holder: null, changedRows: 0, holdingSlots: [] };
     },
-    listBuffers: () => Promise.reject(new Error("no standby is kept warm")),
+    listBuffers: async () => {
+      clock.count("SQL listBuffers");
+      return { parts: [], bufferCount: 0 };
+    },
     releaseHorizon: () => Promise.reject(new Error("no slot has a horizon")),
     settings: { listenAddresses: "", port: 1, socketDirectory: "" },
     hashSettings: () => "",

@@ -5,6 +5,7 @@
  */
 
 import { inBatches } from "../../base/in-batches.ts";
+import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import {
   FILE_RANGES_PER_BATCH_MAX,
   type HotFileRange,
@@ -34,25 +35,42 @@ const BUFFER_ACTIVITY_MIN = 100;
  * about the same small share of a core on every host.
  */
 const PAUSE_MS = { perBuffer: 0.1, perPart: 20 } as const;
+/**
+ * A switchover replaces only a list that is older than this. A newer one would hardly change, and listing and
+ * warming would compete with the steps that end the downtime.
+ */
+const RECENT_LIST_MS = 60_000;
 
 export class HotBlocksLoop extends LoopBase<HotBlocksLoopOptions> implements SideLoop {
   readonly name = "hot-blocks";
   readonly needsPostgres = true;
   readonly iterationOnStop = "leave";
   readonly retryMs = [INTERVAL_MS, 60_000] as const;
+  readonly isBestEffort = () => this.options.consensus.state.spec.cache?.ifPossible === true;
   readonly reports = () => ({ hotBlocksAt: this.#list?.at });
-  #list: { readonly parts: readonly HotFileRange[]; readonly at: string; readonly turnover: number } | null =
-    null;
+  #list: {
+    readonly parts: readonly HotFileRange[];
+    readonly at: string;
+    readonly atMs: number;
+    readonly turnover: number;
+  } | null = null;
 
   /**
    * True if this member should list its hot blocks. A server that was just promoted is not asked, because it
-   * has more urgent work, and nothing in its buffers yet.
+   * has more urgent work, and nothing in its buffers yet. Nor is one whose list no standby would read.
    */
   get #shouldList(): boolean {
-    const { consensus, status } = this.options;
-    if (consensus.state.spec.cache?.warmStandbys !== true) return false;
+    const { selfId, consensus, status } = this.options;
+    const { spec, members } = consensus.state;
+    if (spec.cache?.warmStandbys !== true || !isActivePrimary(this.options)) return false;
     const postgres = status()?.postgres;
-    return isActivePrimary(this.options) && postgres?.kind === "primary" && postgres.isEstablished === true;
+    return (
+      postgres?.kind === "primary" &&
+      postgres.isEstablished === true &&
+      members.some(
+        (each) => each.id !== selfId && each.kind === "data" && whyNeverPrimary(spec, each) === null,
+      )
+    );
   }
 
   /**
@@ -72,11 +90,14 @@ export class HotBlocksLoop extends LoopBase<HotBlocksLoopOptions> implements Sid
   }
 
   async iterate(): Promise<IterationPause> {
-    const { supervisor, probe, listBuffers, clock } = this.options;
+    const { consensus, supervisor, probe, listBuffers, clock } = this.options;
     if (!this.#shouldList) {
       this.#list = null;
       return IDLE_FOREVER;
     }
+    const atMs = clock.nowMs();
+    const isListRecent = this.#list !== null && atMs - this.#list.atMs < RECENT_LIST_MS;
+    if (isListRecent && consensus.state.switchover !== null) return INTERVAL_MS;
     const turnover = await probe.turnover(DEADLINE_MS);
     if (this.#list !== null && Math.abs(turnover - this.#list.turnover) < BUFFER_ACTIVITY_MIN)
       return INTERVAL_MS;
@@ -86,7 +107,7 @@ export class HotBlocksLoop extends LoopBase<HotBlocksLoopOptions> implements Sid
       const { found } = await ask(supervisor, { kind: "find-cached", parts: batch });
       parts.push(...batch.map((part, index) => withKernelCacheTier(part, found[index])));
     }
-    this.#list = { parts, at, turnover };
+    this.#list = { parts, at, atMs, turnover };
     return Math.max(INTERVAL_MS, buffers.bufferCount * PAUSE_MS.perBuffer + parts.length * PAUSE_MS.perPart);
   }
 }

@@ -54,6 +54,7 @@ export class WarmLoop extends LoopBase<WarmLoopOptions> implements SideLoop {
   readonly needsPostgres = true;
   readonly iterationOnStop = "leave";
   readonly retryMs = [2_000, 60_000] as const;
+  readonly isBestEffort = () => this.options.consensus.state.spec.cache?.ifPossible === true;
   readonly reports = () => ({ cache: this.#primaryHotBlockList === null ? null : this.#cacheStatus });
   #cacheStatus: CacheStatus | null = null;
   /** The time from which blocks that are already cached are read again. */

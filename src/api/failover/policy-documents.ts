@@ -207,7 +207,7 @@ export const holdCancels = t.Boolean({
 
 export const warmStandbys = t.Boolean({
   description:
-    "Standbys that may become primary keep the primary's hot blocks in the kernel's cache. It needs PostgreSQL's module `pg_buffercache`. Absent: false",
+    "Standbys that may become primary keep the primary's hot blocks in the kernel's cache. It needs PostgreSQL's module `pg_buffercache`. Absent: false. A new cluster starts with true",
 });
 
 export const DelaySchema = t.Object(

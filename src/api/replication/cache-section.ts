@@ -11,10 +11,19 @@ export const cache = section("cache", {
   scope: "operator",
   schema: orNull(
     t.Object(
-      { warmStandbys: t.Optional(warmStandbys) },
-      { ...NO_EXTRA_PROPERTIES, description: "Warm standbys" },
+      {
+        warmStandbys: t.Optional(warmStandbys),
+        ifPossible: t.Optional(
+          t.Boolean({
+            description:
+              "A server that cannot be warmed raises no warning. Absent: false. A new cluster starts with true",
+          }),
+        ),
+      },
+      { ...NO_EXTRA_PROPERTIES, description: "Warm standbys; null turns them off" },
     ),
   ),
   show: (stored) => stored,
-  read: ({ warmStandbys }) => (warmStandbys === true ? { warmStandbys } : null),
+  read: ({ warmStandbys, ifPossible }) =>
+    warmStandbys === true ? { warmStandbys, ...(ifPossible === true && { ifPossible }) } : null,
 });

@@ -74,6 +74,8 @@ export const fullSpecRoutes = [
         spec: {
           members: describeTags(state),
           ...describeSpec(state, specAsOnPrimarySite(state), hidingRuleForExport({ caller, state })),
+          // A new cluster would warm its standbys if the section were missing.
+          ...(state.spec.cache === undefined && { cache: null }),
         },
         initialize: origin && {
           encoding: origin.encoding,

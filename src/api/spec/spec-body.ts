@@ -65,7 +65,7 @@ export const SpecBodySchema = t.Object(
     minProperties: 1,
     title: "SpecBody",
     description:
-      "A section that is missing stays as it is. A section that is sent replaces all that was set there, and null restores its default, except for the pool modes. A masked secret stays unchanged.",
+      "A section that is missing stays as it is. A section that is sent replaces all that was set there, and null restores its default, except for the pool modes and `cache`. A masked secret stays unchanged.",
     examples: [
       {
         durability: { mode: "quorum", synchronousStandbys: 1, onQuorumLoss: "block" },

@@ -3,6 +3,7 @@
  * adopt --dry-run` shows the plan, and `guacamole adopt` computes it again and carries it out.
  */
 
+import { planCache } from "./cache.ts";
 import { planCertificates } from "./certificates.ts";
 import { planLogicalReplication } from "./consumers.ts";
 import { planDurability } from "./durability.ts";
@@ -38,6 +39,7 @@ const PART_PLANNERS: readonly ((adoption: AdoptionInput) => PlanPart)[] = [
   planPatroni,
   planSlots,
   planLogicalReplication,
+  planCache,
 ];
 
 /**

@@ -46,7 +46,7 @@ export interface ClusterSpec {
    */
   readonly replication?: ReplicationSpec;
   /** If set, standbys that may become primary load the primary's hot blocks into memory. */
-  readonly cache?: { readonly warmStandbys: true };
+  readonly cache?: CacheSpec;
   /** If absent, backups are made only on request, and are never removed. */
   readonly backups?: BackupsSpec;
   /** If absent, pending restarts wait for an operator. */
@@ -61,6 +61,15 @@ export interface ClusterSpec {
    */
   readonly identity?: IdentitySpec;
 }
+
+export interface CacheSpec {
+  readonly warmStandbys: true;
+  /** If set, a server that cannot be warmed raises no warning. */
+  readonly ifPossible?: true;
+}
+
+/** Nobody has asked a new cluster to warm its standbys, so nobody is warned if it cannot. */
+export const NEW_CLUSTER_CACHE: CacheSpec = { warmStandbys: true, ifPossible: true };
 
 /** Maps a standby's name to the name of the member that it streams from, or to `nearest` (`upstreams.ts`). */
 export type Upstreams = Readonly<Record<string, string>>;
@@ -379,8 +388,8 @@ export const DEFAULT_SPEC: ClusterSpec = {
 const DEFAULT_HEARTBEAT_TIMEOUT_MS = 6_500;
 
 /**
- * The spec of a new cluster, apart from its pool mode. Only the heartbeat timeout is long. Raft elections stay
- * quick, because they harm no client.
+ * The spec of a new cluster, apart from its pool mode and `NEW_CLUSTER_CACHE`. Only the heartbeat timeout is
+ * long. Raft elections stay quick, because they harm no client.
  */
 export const NEW_CLUSTER_SPEC: ClusterSpec = {
   ...DEFAULT_SPEC,

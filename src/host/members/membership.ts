@@ -23,7 +23,7 @@ import { commonNameOf } from "../../cluster/identity/common-name.ts";
 import { trustedAuthorities } from "../../cluster/identity/trusted-authorities.ts";
 import type { Member, MemberAddresses } from "../../cluster/member.ts";
 import { DEFAULT_POOLER, withChosenMode } from "../../cluster/pooler/pooler-spec.ts";
-import { NEW_CLUSTER_SPEC } from "../../cluster/spec/spec.ts";
+import { NEW_CLUSTER_CACHE, NEW_CLUSTER_SPEC } from "../../cluster/spec/spec.ts";
 import type { Endpoint, MemberConfig } from "../../config/config.ts";
 import { createAuthority, createKeyAndRequest, signMemberRequest } from "../../peer/certificates.ts";
 import { bootstrapEntries } from "../../raft/node.ts";
@@ -78,6 +78,7 @@ export async function formCluster(
       name: clusterName,
       spec: {
         ...NEW_CLUSTER_SPEC,
+        cache: NEW_CLUSTER_CACHE,
         pooler: withChosenMode(DEFAULT_POOLER, config.firstPoolMode ?? DEFAULT_POOLER.mode),
       },
       authority,

@@ -70,11 +70,11 @@ export async function measureCache(stage: Stage, effort: CacheEffort): Promise<C
     });
     const first = await cluster.settle();
     for (const statement of [MAKE_TABLE, "vacuum analyze items", "checkpoint"]) await ask(first, statement);
-    const warming = setUp === "warmed" && rival instanceof GuacamoleServers ? rival : null;
+    const ours = rival instanceof GuacamoleServers ? rival : null;
     const trials = await repeatPlans(PLANS, effort.rounds, TITLES[setUp], async (plan) => {
-      await warming?.setWarmStandbys(false);
+      await ours?.setWarmStandbys(false);
       await prepareCaches(cluster, stage);
-      if (warming !== null) await warmStandbys(warming, cluster, stage);
+      if (ours !== null && setUp === "warmed") await warmStandbys(ours, cluster, stage);
       return runTrial(plan, cluster, limits, stage, effort.seconds);
     });
     columns.push({ title: TITLES[setUp], trials });

@@ -56,8 +56,17 @@ describeLife(
   "warm standbys",
   () => makeCluster(3),
   (part) => {
-    part("a standby that may become primary reads the hot blocks, and no others", async (life) => {
+    part("a new cluster warms its standbys, until that is turned off", async (life) => {
       await life.bringUp("warm");
+      for (const standby of await life.standbys()) await untilWarm(life, standby, "");
+      expect(Bun.YAML.parse(await life.command("spec", "export"))).toMatchObject({
+        cache: { warmStandbys: true, ifPossible: true },
+      });
+      await life.command("topology", "set", "--warm-standbys", "no");
+      await life.seen("no member reports a cache", ({ members }) => members.every(({ cache }) => !cache));
+    });
+
+    part("a standby that may become primary reads the hot blocks, and no others", async (life) => {
       const primary = await life.primary();
       const [warm, never] = (await life.standbys()) as [LocalMember, LocalMember];
       await life.command("member", "set", never.name, "--failover", "no");
@@ -112,9 +121,6 @@ describeLife(
       const { warnings } = await untilWarm(life, former, evictedAt);
       await expectCached(life, former, "hot");
       expect(warnings.filter(({ code }) => code === "loop-failing")).toEqual([]);
-
-      await life.command("topology", "set", "--warm-standbys", "no");
-      await life.seen("no member reports a cache", ({ members }) => members.every(({ cache }) => !cache));
     });
   },
   Bun.which("fincore") === null ? "fincore of util-linux is missing" : null,

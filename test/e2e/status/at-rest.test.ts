@@ -126,7 +126,7 @@ describeLife(
       const budget = {
         "wake-ups of the member": 24,
         "wake-ups of the supervisor": 15,
-        queries: 2,
+        queries: 2.1,
         logins: 0.3,
         "bytes of WAL": 0,
       };

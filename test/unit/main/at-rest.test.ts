@@ -55,6 +55,8 @@ const PRIMARY: Budget = {
   "crowding: SQL crowd": 12,
   "horizon: turns": 1,
   "horizon: SQL idAges": 1,
+  "hot-blocks: turns": 6,
+  "hot-blocks: SQL turnover": 6,
   "powerful-roles: turns": 1,
   "powerful-roles: SQL readFingerprint": 1,
   "subscriptions: turns": 12,

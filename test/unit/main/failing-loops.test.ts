@@ -81,6 +81,11 @@ test.each([
     await clock.pass(70_000);
     expect(loops.length).toBeGreaterThan(20);
     expect(new Set(loops.map(({ name }) => name)).size).toBe(loops.length);
+    // Nobody has asked a new cluster to warm its standbys.
+    const unasked = ["hot-blocks", "warm-standby"];
+    expect(told().filter(({ about }) => unasked.includes(about ?? ""))).toEqual([]);
+    Object.assign(consensus, { state: { ...STATE, spec: { ...STATE.spec, cache: { warmStandbys: true } } } });
+    await clock.pass(5_000);
     expect(
       loops.map(({ name }) => [name, told().filter(({ text }) => text.includes(` in ${name}.`)).length]),
     ).toEqual(loops.map(({ name }) => [name, 1]));

@@ -10,7 +10,6 @@ members: 3
 # `initialize` and `follow` (a standby cluster) apply only to a cluster without data. In `sites`, the release name selects the block.
 # `initialize: {tune: oltp}` sizes a new cluster's parameters, and needs postgres.resources.limits.memory.
 # WAL is archived with `backups: {archive: {directory: /backup/wal}}`, or with `stanza` for pgBackRest.
-# For production, `cache: {warmStandbys: true}` spares a new primary a cold cache.
 # Helm turns a key without a value into null, which removes things. In a spec that is text (`spec: |`), such a key is refused.
 spec: {}
 

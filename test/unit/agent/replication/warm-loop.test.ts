@@ -5,7 +5,7 @@ import { WarmLoop } from "../../../../src/agent/replication/warm-loop.ts";
 import { ok } from "../../../../src/base/result.ts";
 import type { AdjacentBlocks, FileRange } from "../../../../src/cluster/replication/hot-blocks.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
-import { clusterState, id, primary, reign, standby } from "../../../support/situation.ts";
+import { clusterState, id, member, primary, reign, standby } from "../../../support/situation.ts";
 
 const BLOCK = 8_192;
 const STATE = clusterState({ spec: { ...DEFAULT_SPEC, cache: { warmStandbys: true } } });
@@ -78,6 +78,26 @@ test("an idle primary lists once, and a standby that has everything reads nothin
   seen.turnover = 1_000;
   await lister.iterate();
   expect(seen.lists).toBe(2);
+});
+
+test("a primary lists nothing that no standby would read", async () => {
+  const { seen, consensus, lister } = world(1);
+  const excluded = { ...member("m2"), tags: { ...member("m2").tags, isNoFailover: true } };
+  consensus.state = { ...STATE, members: [member("m1"), excluded, member("m3", { kind: "witness" })] };
+  await lister.iterate();
+  expect(seen.lists).toBe(0);
+});
+
+test("a switchover renews only an old list", async () => {
+  const { seen, consensus, lister } = world(1);
+  await lister.iterate();
+  consensus.state = { ...STATE, switchover: { operationId: "s", epoch: reign().epoch, targetId: id("m2") } };
+  const listsAt = async (nowMs: number) => {
+    Object.assign(seen, { nowMs, turnover: nowMs });
+    await lister.iterate();
+    return seen.lists;
+  };
+  expect([await listsAt(30_000), await listsAt(90_000)]).toEqual([1, 2]);
 });
 
 test("a standby reads the hottest blocks first, at its pace and within its memory", async () => {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { PausesDocument, TopologyDocument } from "../../../../src/api/failover/policy-documents.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { DEFAULT_SPEC, NEW_CLUSTER_CACHE } from "../../../../src/cluster/spec/spec.ts";
 import { reign, standby } from "../../../support/situation.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { request as ask, living, M3, OPERATOR, observed, read, statusOf, VIEWER } from "../fixture.ts";
@@ -168,6 +168,20 @@ describe("PATCH /v1/topology", () => {
     expect(await read(await set(fake, { cloneRateMax: null }))).toMatchObject({ warmStandbys: true });
     await set(fake, { warmStandbys: false });
     expect(fake.state?.spec.cache).toBeUndefined();
+  });
+
+  test("keeps a new cluster's warming as it is, until somebody chooses", async () => {
+    const fake = living();
+    await ask(fake, "PUT", "/v1/spec", { cache: NEW_CLUSTER_CACHE });
+    const shown = await read<TopologyDocument>(
+      await ask(fake, "PATCH", "/v1/topology", { memberSlots: true }),
+    );
+    const { durability, failover, timing, cloneRateMax, warmStandbys } = shown;
+    const copy = { durability, failover, timing, cloneRateMax, warmStandbys };
+    expect((await ask(fake, "PATCH", "/v1/topology", copy)).status).toBe(200);
+    expect([warmStandbys, fake.state?.spec.cache]).toEqual([true, NEW_CLUSTER_CACHE]);
+    await ask(fake, "PATCH", "/v1/topology", { warmStandbys: true });
+    expect(fake.state?.spec.cache).toEqual({ warmStandbys: true });
   });
 
   test("leaves the replication settings alone when a spec file turns on warm standbys", async () => {

@@ -33,6 +33,7 @@ const HINTS: Hints = {
   ...{ "access.WITH": { rules: [] }, "rules.*.WITH": { address: "all" }, "rules.*.type": ["hostssl"] },
   ...{ address: ["10.0.0.0/8"], method: ["md5"], "options.NAME": "clientcert", "options.*": ["verify-ca"] },
   "rules.*.members.*": ["m2"],
+  "cache.WITH": { warmStandbys: true },
   ...{ issuer: ["https://id.example.org"], jwksUri: ["https://id.example.org/keys"] },
   ...{ "identity.WITH": { providers: [] }, caCertificate: AUTHORITIES, authorities: AUTHORITIES },
 };

@@ -95,6 +95,10 @@ test("of a cluster that follows a plain server gives the same source again", asy
   });
 });
 
+test("turns off the warming of a new cluster, if this one has none", async () => {
+  expect(siteOf(await exported(stateOf()), "any").sections["cache"]).toBeNull();
+});
+
 test("is refused while no server says which locale the data has, and for an earlier version", async () => {
   member.fake.hosts["read-origin"] = () => err("it is stopped");
   const silent = await member.guacamole(["spec", "export", "--full"]);
