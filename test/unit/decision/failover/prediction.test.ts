@@ -180,7 +180,7 @@ test("a primary whose PostgreSQL is down still counts for the majority", () => {
 test.each([
   [true, "cohort-replacing"],
   [false, undefined],
-])("a stuck synchronous standby leaves the rule if its disk is full (%p)", (isFull, reason) => {
+] as const)("a stuck synchronous standby leaves the rule if its disk is full (%p)", (isFull, reason) => {
   const serving = primary(1, ["m2", "m3"]);
   const postgres = {
     ...serving,
