@@ -81,12 +81,12 @@ ${DURATIONS.map(([part, quick, full]) => `    ${part.padEnd(20)} ${quick}; --ful
     recovery             throughput after a crash and a switchover, compared with Patroni: 9 min; --full: 15 min
     cache                the same with skewed reads of more data than a host has memory: 10 min; --full: 16 min
   major                  downtime of a major upgrade, compared with a bare pg_upgrade --link: 6 min; --full: 10 min
-  commands               how long everyday commands take, on a new cluster and on a large one: 2 min; --full: 4 min
+  commands               how long everyday commands take, on a new cluster and on a large one: 3 min; --full: 6 min
   archive                archiving, checking and expiring WAL, compared with cp and sync (as root): 2 min; --full: 3 min
   tenfold                what each job costs at a usual size and at ten times that: 13 min; keeps ${KEPT_FIXTURES}
   leak                   memory at rest during a million health checks and 50,000 scrapes: 10 min; only if named
 
-Without a name: everything else, quickly (about 70 min; --full: about 115 min).
+Without a name: everything else, quickly (about 75 min; --full: about 120 min).
 
   --full                 more rounds, more kills, longer loads
   --rounds N             of each load, of each upgrade, of each command, and of each failure under pgbench; hosts: of each kind of failover (20)
@@ -326,7 +326,7 @@ async function runMajor(): Promise<MajorReport> {
 }
 
 async function runCommands(): Promise<CommandTimes> {
-  const rounds = chosen("rounds", flags.full ? 15 : 7);
+  const rounds = chosen("rounds", flags.full ? 15 : 5);
   const times = await measureCommands(rounds, directory, cleanUps);
   await conclude("commands", commandsTable(times), [versionOf(BINARY), `rounds: ${rounds}`]);
   return times;
