@@ -15,6 +15,12 @@ export interface LogStart {
 }
 
 /**
+ * The tail drops its applied entries each time that this many of their bytes have gathered. Their count alone
+ * would be no limit, because one entry can hold a whole spec.
+ */
+export const CACHED_APPLIED_BYTES_MAX = 256 * 1024;
+
+/**
  * The Raft log as the engine sees it. It consists of the entries on disk, and of a tail in memory that takes
  * precedence over them.
  *
@@ -38,6 +44,8 @@ export class RaftLog {
   #tail: Entry[] = [];
   /** The index of the tail's first entry, or `last + 1` while the tail is empty. */
   #tailFirst: LogIndex;
+  /** The payload of the tail's entries that were applied since the applied entries were last dropped. */
+  #cachedAppliedBytes = 0;
   #last: EntryId;
   #stable: LogIndex;
   #commit: LogIndex;
@@ -201,16 +209,18 @@ export class RaftLog {
   markStable(): void {
     this.#stable = this.#last.index;
     // The tail is trimmed to half of its limit, so that copying it costs O(1) per entry on average.
-    if (this.#tail.length > this.#cachedEntriesMax) {
-      const excess = this.#tail.length - Math.floor(this.#cachedEntriesMax / 2);
-      this.#tail = this.#tail.slice(excess);
-      this.#tailFirst = (this.#tailFirst + excess) as LogIndex;
-    }
+    if (this.#tail.length > this.#cachedEntriesMax)
+      this.#trimTailThrough((this.#last.index - Math.floor(this.#cachedEntriesMax / 2)) as LogIndex);
   }
 
   markApplied(index: LogIndex): void {
     assert(index >= this.#applied && index <= this.#commit, "only committed entries are applied, in order");
+    for (let at = index; at > this.#applied && at >= this.#tailFirst; at = previous(at))
+      this.#cachedAppliedBytes += this.#tailEntryAt(at).data.byteLength;
     this.#applied = index;
+    if (this.#cachedAppliedBytes <= CACHED_APPLIED_BYTES_MAX) return;
+    this.#trimTailThrough(Math.min(index, this.#stable) as LogIndex);
+    this.#cachedAppliedBytes = 0;
   }
 
   /** Records that the entries up to `floor` were removed from disk. */
@@ -219,10 +229,7 @@ export class RaftLog {
     assert(floor.index <= this.#applied, "only what is applied is compacted away");
     assert(this.hasEntry(floor), "the floor is an entry of this log");
     this.#floor = floor;
-    const excess = indexAfter(floor.index) - this.#tailFirst;
-    if (excess <= 0) return;
-    this.#tail = this.#tail.slice(excess);
-    this.#tailFirst = indexAfter(floor.index);
+    this.#trimTailThrough(floor.index);
   }
 
   /**
@@ -238,6 +245,13 @@ export class RaftLog {
     this.#stable = index;
     this.#commit = index;
     this.#applied = index;
+  }
+
+  #trimTailThrough(index: LogIndex): void {
+    const excess = indexAfter(index) - this.#tailFirst;
+    if (excess <= 0) return;
+    this.#tail = this.#tail.slice(excess);
+    this.#tailFirst = indexAfter(index);
   }
 
   #tailEntryAt(index: LogIndex): Entry {

@@ -1,7 +1,7 @@
-import { describe, expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
 import { AssertionError } from "../../../src/base/assert.ts";
 import type { LogIndex, Term } from "../../../src/base/ids.ts";
-import { RaftLog } from "../../../src/raft/engine/log.ts";
+import { CACHED_APPLIED_BYTES_MAX, RaftLog } from "../../../src/raft/engine/log.ts";
 import type { Entry } from "../../../src/raft/engine/message.ts";
 import { MemoryLogStore } from "../../support/consensus/memory-log-store.ts";
 import { entry, id, logOf, termsOf } from "../../support/consensus/raft-bench.ts";
@@ -348,6 +348,25 @@ describe("the entries in memory", () => {
     expect(reads).toBe(0);
     expect(log.slice(at(1), 99, MUCH)[0]?.index).toBe(at(1));
     expect(reads).toBe(1);
+  });
+
+  test("are limited in bytes once they are applied, however few they are", () => {
+    const text = "x".repeat(CACHED_APPLIED_BYTES_MAX / 2);
+    const entries = [1, 2, 3, 4, 5].map((index) => entry(index, 1, text));
+    const start = { floor: id(0, 0), last: id(0, 0), commit: at(0), applied: at(0) };
+    const store = new MemoryLogStore({ entries });
+    const log = new RaftLog(store, start, 100);
+    log.append(entries);
+    log.markStable();
+    log.commitTo(at(5));
+    const read = spyOn(store, "read");
+    const readFromDiskAfterApplying = (index: number) => {
+      log.markApplied(at(index));
+      read.mockClear();
+      expect(entries.flatMap((each) => log.slice(each.index, 1, MUCH))).toEqual(entries);
+      return read.mock.calls.map(([first]) => Number(first));
+    };
+    expect([2, 3, 5].map(readFromDiskAfterApplying)).toEqual([[], [1, 2, 3], [1, 2, 3]]);
   });
 });
 
