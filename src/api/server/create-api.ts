@@ -5,7 +5,7 @@
  */
 import { hashJson } from "../../base/json-hash.ts";
 import { nullOnError } from "../../base/on-error.ts";
-import { HEALTH_CHECKS, normalizeHealthPath, statusCodeOf } from "../../cluster/status/health.ts";
+import { HEALTH_CHECKS, normalizeHealthPath } from "../../cluster/status/health.ts";
 import type { HealthNotice } from "../../cluster/status/health-notice.ts";
 import { isTicket } from "../console/ticket.ts";
 import { requireEndpointAllowsTicket, TicketAuthenticator } from "../console/ticket-gate.ts";
@@ -30,7 +30,7 @@ import { PATRONI_METRICS_PATH } from "../monitoring/patroni-metrics.ts";
 import { describeSelfForMonitoring } from "../status/compatible-reads.ts";
 import { HealthObserver } from "../status/health-observer.ts";
 import { HeldChecks } from "../status/held-checks.ts";
-import { isHealthCheck, runHealthCheck } from "../status/probe-routes.ts";
+import { emptyHealthResponse, isHealthCheck, runHealthCheck } from "../status/probe-routes.ts";
 import { endpointsOf } from "./endpoints.ts";
 import { openApiRoute } from "./openapi.ts";
 import { AuditedRequest, RequestAuditor } from "./request-auditor.ts";
@@ -149,8 +149,9 @@ export function createApi(ports: ApiPorts, onRequest?: () => void, heldChecksMax
       method === "OPTIONS" && Object.hasOwn(HEALTH_CHECKS, pathname) ? HEALTH_CHECKS[pathname] : undefined;
     if (check !== undefined) {
       const services = { ports, observer, heldChecks };
-      const { verdict } = await runHealthCheck(services, check, attempt.target.searchParams, request.headers);
-      return new Response(null, { status: statusCodeOf(verdict) });
+      const query = attempt.target.searchParams;
+      const { verdict } = await runHealthCheck(services, check, query, request.headers);
+      return emptyHealthResponse(verdict, query);
     }
     refuseCrossSite(request);
     const { endpoint, checkBody } = routes.find(method, pathname);

@@ -116,6 +116,16 @@ export async function runHealthCheck(
 }
 
 /**
+ * Returns the answer to a check with `OPTIONS` or `HEAD`. With `close=on-pass`, a server that is in use has to
+ * accept a new connection for each check, as it has to for each session.
+ */
+export function emptyHealthResponse(verdict: Verdict, query: URLSearchParams): Response {
+  const status = statusCodeOf(verdict);
+  const isClosing = status === 200 && query.get("close") === "on-pass";
+  return new Response(null, isClosing ? { status, headers: { connection: "close" } } : { status });
+}
+
+/**
  * Returns the routes of the health checks for load balancers, and of the Patroni-compatible documents for
  * monitoring.
  */
@@ -130,8 +140,8 @@ export function probeRoutes(observer: HealthObserver, heldChecks: HeldChecks) {
         query,
         request.headers,
       );
+      if (request.method !== "GET") return emptyHealthResponse(verdict, query);
       const status = statusCodeOf(verdict);
-      if (request.method !== "GET") return new Response(null, { status });
       if (path === "/" && acceptsHtml(request))
         return renderLandingPage({ member: ports.name, snapshot, verdict, status });
       const member = describeSelfForMonitoring(snapshot, ports.name, ports.version, ports.clock.wallMs());

@@ -9,6 +9,9 @@
  * A member holds the check of a server that is down, and answers as soon as it passes. Members that answer at
  * once are asked again after `downinter`, which therefore must not get shorter.
  *
+ * HAProxy 3.2 and later keep the connection of a check that fails, which saves up to half of the handshakes.
+ * A check that passes gives it up, because a kept connection would hide that the host accepts no new ones.
+ *
  * Each check has a backend of its own with the APIs' addresses, which the servers that carry sessions track.
  * An API may have another name than its PostgreSQL, and HAProxy would resolve a check's `addr` only once.
  */
@@ -61,8 +64,18 @@ const KEEPALIVE_INTERVALS_MAX = 120;
 const SILENT_CLIENT_MS = 120_000;
 /** HAProxy allocates memory for each descriptor that it may open. This is its own default in new versions. */
 const DESCRIPTORS_MAX = 1_048_576;
-/** HAProxy replaces `.FILE` with the path of the configuration, which contains the CA certificates. */
-const WITH_TLS = `check check-ssl verify required ca-file "\${.FILE}"`;
+/**
+ * HAProxy replaces `.FILE` with the path of the configuration, which contains the CA certificates. It would
+ * keep no connection of `check-ssl`.
+ */
+const WITH_TLS = `check ssl verify required ca-file "\${.FILE}"`;
+/** These lines begin each backend of HTTP checks. HAProxy keeps connections only in this mode. */
+const HTTP_CHECKS = `  mode http
+  http-reuse always
+  option httpchk
+`;
+/** Without these words, HAProxy asks the member to close the connection. */
+const KEEP_ALIVE = " ver HTTP/1.1 hdr Host guacamole hdr Connection keep-alive";
 
 /** Returns the text of `haproxy.cfg`. @throws {CliError} if a member's address cannot be written in it. */
 export function renderHaproxyConfig(request: HaproxyRequest): string {
@@ -98,6 +111,9 @@ ${keepalives(request)}\
   timeout connect ${patientMsOf(heartbeatTimeoutMs / 2)}ms
   timeout check ${answerMsOf(request)}ms
   default-server rise 1
+.if version_atleast(3.2)
+  default-server check-reuse-pool
+.endif
 
 ${followsNames ? resolversSection(prefix) : ""}\
 ${[writeSections, readSections, poolerSections].map((render) => render(prefix, request)).join("")}\
@@ -148,10 +164,10 @@ ${lines(
   const apiServers = lines(members, ({ name, apiAddress }) => server(name, apiAddress));
   return `# These checks find the primary. Their failure ends no session.
 backend ${prefix}_primary
-  option httpchk
+${HTTP_CHECKS}\
   http-check send-state
   # A held answer may be old when it is read, so a second request has to confirm it.
-${[heldPath("/primary", request), "/primary"].map(checkStep).join("")}\
+${checkStep(heldPath("/primary", request), KEEP_ALIVE)}${checkStep("/primary")}\
   # This records which member passed last, and how many were up before that.
   http-check set-var(check.up) nbsrv(${prefix}_primary)
   http-check set-var(${lastPassVariable(prefix)}) srv_name,concat(/,check.up)
@@ -160,12 +176,12 @@ ${[heldPath("/primary", request), "/primary"].map(checkStep).join("")}\
 ${apiServers}
 # These checks are patient. A member that fails them loses its writers.
 backend ${prefix}_leader
-${heldCheck("/leader", request)}
+${heldCheck("/leader", request)}\
   default-server ${WITH_TLS} inter ${patientMsOf(heartbeatTimeoutMs / 2)}ms fastinter 250ms downinter 250ms fall ${FAILURES_MAX}
 ${apiServers}
 # These checks pass where a failover could undo what PostgreSQL shows, so a working primary is DOWN here.
 backend ${prefix}_unconfirmed
-${heldCheck("/unconfirmed", request)}
+${heldCheck("/unconfirmed", request)}\
   default-server ${WITH_TLS} inter ${PATIENT_CHECK_MS_MIN}ms fastinter 100ms downinter 250ms fall 2
 ${apiServers}
 # Writers go to the primary. Once it has been writable, they also do while its commits wait or its host is busy.
@@ -213,18 +229,29 @@ function lastPassVariable(prefix: string): string {
 
 /** Returns the lines of a check that the member may hold while HAProxy counts the server as down. */
 function heldCheck(path: string, request: HaproxyRequest): string {
-  return `  option httpchk OPTIONS ${heldPath(path, request)}
-  http-check send-state`;
+  return `${keptCheck(heldPath(path, request))}  http-check send-state\n`;
+}
+
+/** Returns the lines of a check whose connection stays open for as long as it fails. */
+function keptCheck(path: string): string {
+  return HTTP_CHECKS + checkStep(withParameter(path, "close=on-pass"), KEEP_ALIVE);
 }
 
 function heldPath(path: string, request: HaproxyRequest): string {
-  return `${path}${path.includes("?") ? "&" : "?"}hold_ms=${answerMsOf(request) - HOLD_MARGIN_MS}`;
+  return withParameter(path, `hold_ms=${answerMsOf(request) - HOLD_MARGIN_MS}`);
 }
 
-/** Returns the lines of one request of a check that has several. */
-function checkStep(path: string): string {
+function withParameter(path: string, parameter: string): string {
+  return `${path}${path.includes("?") ? "&" : "?"}${parameter}`;
+}
+
+/**
+ * Returns the lines of one request of a check. Without `connect`, HAProxy 3.3 and later would demand that the
+ * certificate has the name in the `Host` header.
+ */
+function checkStep(path: string, options = ""): string {
   return `  http-check connect default
-  http-check send meth OPTIONS uri ${path}
+  http-check send meth OPTIONS uri ${path}${options}
   http-check expect status 200
 `;
 }
@@ -260,12 +287,12 @@ function readSections(prefix: string, request: HaproxyRequest): string {
     );
   return `# These checks find the standbys that are current. A member that fails them loses its readers.
 backend ${prefix}_standbys
-${heldCheck("/replica?stale=refuse", request)}
+${heldCheck("/replica?stale=refuse", request)}\
   default-server ${WITH_TLS} ${timing} downinter 1s fall ${FAILURES_MAX}
 ${apiServers}
 # These checks also pass on a standby that receives nothing. It gets readers only if no other server can.
 backend ${prefix}_survivors
-  option httpchk OPTIONS /replica
+${keptCheck("/replica")}\
   default-server ${WITH_TLS} ${timing} downinter ${intervalMs}ms fall ${FAILURES_MAX}
 ${apiServers}
 listen ${prefix}_read

@@ -1,4 +1,7 @@
-/** Reads the health checks out of a file of `guacamole haproxy`. It refuses what it does not understand, so that the imitation never drifts from the file. */
+/**
+ * Reads the health checks out of a file of `guacamole haproxy`. It refuses what it does not understand, so that the imitation never drifts from the file.
+ * It reads the file as HAProxy before 3.2 does, which opens a connection for each request.
+ */
 
 export interface PrintedCheck {
   readonly backend: string;
@@ -7,7 +10,7 @@ export interface PrintedCheck {
   readonly port: number;
   /** `hello` is `ssl-hello-chk`, and `connect` is a check that sends nothing. */
   readonly kind: "https" | "hello" | "connect";
-  /** The request lines, each for a connection of its own. The check ends at the first one that fails. */
+  /** The request lines with their headers, each for a connection of its own. The check ends at the first one that fails. */
   readonly requests: readonly string[];
   readonly sendsState: boolean;
   readonly mayResume: boolean;
@@ -30,10 +33,12 @@ interface Section {
 
 /** These directives change neither what a check sends nor when. A member passes a check only with the status 200. */
 const UNRELATED =
-  /^(user|group|max-spread-checks|fd-hard-limit|chroot|nbthread|maxconn|mode tcp|option (tcpka|abortonclose)|(srv|cli)tcpka-\w+|timeout (client|server|server-fin)|option httpchk$|http-check (connect default|expect status 200|set-var\S+))( |$)/;
+  /^(user|group|max-spread-checks|fd-hard-limit|chroot|nbthread|maxconn|mode (tcp|http)|http-reuse always|option (tcpka|abortonclose)|(srv|cli)tcpka-\w+|timeout (client|server|server-fin)|option httpchk$|http-check (connect default|expect status 200|set-var\S+))( |$)/;
 /** These only route sessions. */
 const ROUTING = /^(bind|acl|use-server|use_backend|retries|balance|hash-type|tcp-request|option redispatch) /;
-const SERVER_FLAGS = ["check", "check-ssl", "no-ssl-reuse", "backup"];
+const REQUEST =
+  /^(?:option httpchk|http-check send meth) (\S+) (?:uri )?(\S+)(?: ver (\S+))?((?: hdr \S+ \S+)*)$/;
+const SERVER_FLAGS = ["check", "check-ssl", "ssl", "no-ssl-reuse", "backup"];
 const SERVER_SETTINGS = [
   ...["inter", "fastinter", "downinter", "rise", "fall"],
   ...["verify", "ca-file", "port", "track", "on-marked-down", "on-marked-up"],
@@ -58,7 +63,7 @@ export function printedChecks(file: string): readonly PrintedCheck[] {
 
 function sectionsOf(file: string): readonly Section[] {
   const sections: Section[] = [];
-  for (const line of file.replace(/^\.if 0$.*?^\.endif$/ms, "").split("\n")) {
+  for (const line of file.replace(/^\.if (0|version_atleast\(3\.2\))$.*?^\.endif$/gms, "").split("\n")) {
     if (/^\s*(#|\.if |\.endif|$)/.test(line)) continue;
     const words = line.trim().split(/\s+/);
     if (line.startsWith(" ")) sections.at(-1)?.lines.push(words);
@@ -75,10 +80,10 @@ function checksOf(backend: string, lines: readonly Words[]): readonly PrintedChe
   let [kind, requests, sendsState]: [PrintedCheck["kind"], string[], boolean] = ["connect", [], false];
   for (const words of lines) {
     const line = words.join(" ");
-    const [, method, path] =
-      /^(?:option httpchk|http-check send meth) (\S+) (?:uri )?(\S+)$/.exec(line) ?? [];
+    const [, method, path, version = "HTTP/1.0", headers = ""] = REQUEST.exec(line) ?? [];
+    const request = `${method} ${path} ${version}${headers.replaceAll(/ hdr (\S+)/g, "\r\n$1:")}\r\n`;
     const [, timeout, time] = /^timeout (connect|check) (\S+)$/.exec(line) ?? [];
-    if (path !== undefined) [kind, requests] = ["https", [...requests, `${method} ${path} HTTP/1.0\r\n`]];
+    if (path !== undefined) [kind, requests] = ["https", [...requests, request]];
     else if (line === "option ssl-hello-chk") kind = "hello";
     else if (line === "http-check send-state") sendsState = true;
     else if (timeout !== undefined) timeouts.set(timeout, millisecondsOf(time));
@@ -93,7 +98,8 @@ function checksOf(backend: string, lines: readonly Words[]): readonly PrintedChe
     if (!settings.has("check")) continue;
     const [, hostname, port] = /^([\d.]+):(\d+)$/.exec(address) ?? [];
     if (hostname === undefined) throw unknown(address);
-    if (settings.has("check-ssl") !== (kind === "https")) throw unknown(`${backend}'s use of check-ssl`);
+    if ((settings.has("ssl") || settings.has("check-ssl")) !== (kind === "https"))
+      throw unknown(`${backend}'s use of TLS`);
     const interMs = millisecondsOf(settings.get("inter") ?? "2s");
     const intervalOf = (name: string) => millisecondsOf(settings.get(name) ?? String(interMs));
     checks.push({

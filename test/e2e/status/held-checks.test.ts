@@ -133,7 +133,10 @@ describeLife(
       await life.bringUp("orders");
       await life.startWriting();
       present = await startHaproxy(life);
-      unheld = await startHaproxy(life, (config) => config.replaceAll(/\?hold_ms=\d+/g, ""));
+      // Checks are counted by their connections, so this one must keep none.
+      unheld = await startHaproxy(life, (config) =>
+        config.replaceAll(/hold_ms=\d+/g, "hold_ms=0").replace("check-reuse-pool", "no-check-reuse-pool"),
+      );
       await life.until("both know the primary", async () => present.knowsRoles && unheld.knowsRoles);
       for (const member of await life.standbys()) await untilHeld(life, member);
       expect(Math.max(...(await sharesOfChecks(life, await life.standbys())))).toBeLessThan(0.6);

@@ -34,6 +34,13 @@ export const NEWEST_PGBOUNCER: Companion = {
   fetch: () => fetchDebianProgram("unstable", "/usr/sbin/pgbouncer"),
 };
 
+export const NEWEST_HAPROXY: Companion = {
+  variable: "GUACAMOLE_TEST_HAPROXY",
+  directory: ".tools/haproxy-unstable",
+  program: "haproxy",
+  fetch: () => fetchDebianProgram("unstable", "/usr/sbin/haproxy"),
+};
+
 export const NEWEST_ANSIBLE: Companion = {
   variable: "GUACAMOLE_TEST_ANSIBLE",
   directory: ".tools/ansible-core",
@@ -41,7 +48,12 @@ export const NEWEST_ANSIBLE: Companion = {
   fetch: () => void fetchFromConda("ansible-core", ["ansible-core"], join(ROOT, ".tools")),
 };
 
-export const COMPANIONS: readonly Companion[] = [NEWEST_PGBACKREST, NEWEST_PGBOUNCER, NEWEST_ANSIBLE];
+export const COMPANIONS: readonly Companion[] = [
+  NEWEST_PGBACKREST,
+  NEWEST_PGBOUNCER,
+  NEWEST_HAPROXY,
+  NEWEST_ANSIBLE,
+];
 
 const MATRIX = "docs/reference/support-matrix.md";
 
@@ -57,7 +69,7 @@ export function fetchNewest({ variable, directory, program, fetch }: Companion):
   const { stdout, stderr } = Bun.spawnSync([path, "--version"], {
     env: { ...process.env, LC_ALL: "C.UTF-8" },
   });
-  const [build, version] = /^.*?(\d+\.\d+\S*?)\]?$/m.exec(stdout.toString()) ?? [];
+  const [build, version] = /^.*?(\d+\.\d[\d.]*).*$/m.exec(stdout.toString()) ?? [];
   if (version === undefined) throw new Error(`${path} tells no version: ${stderr.toString()}`);
   const isListed = readFileSync(join(ROOT, MATRIX), "utf8").includes(version);
   return `${variable}=newest is ${build}${isListed ? "" : `, which the support matrix in ${MATRIX} does not name yet`}`;

@@ -23,7 +23,7 @@ import { PATRONI_DIRECTORY } from "../site/patroni-programs.ts";
 import { ROOT } from "../source-tree.ts";
 import { NEIGHBOURS_DIRECTORY } from "../status/patroni-neighbours.ts";
 import { removeAfterExit } from "./janitor.ts";
-import { NEWEST_ANSIBLE, NEWEST_PGBACKREST, NEWEST_PGBOUNCER } from "./newest-companions.ts";
+import { NEWEST_ANSIBLE, NEWEST_HAPROXY, NEWEST_PGBACKREST, NEWEST_PGBOUNCER } from "./newest-companions.ts";
 
 export interface Clone {
   readonly directory: string;
@@ -92,6 +92,7 @@ export function openClone(): Clone {
       LATER_PGBACKREST_DIRECTORY,
       NEWEST_PGBACKREST.directory,
       NEWEST_PGBOUNCER.directory,
+      NEWEST_HAPROXY.directory,
       relative(ROOT, PATRONI_DIRECTORY),
     ].filter((each) => existsSync(join(ROOT, each))))
       run(["cp", "-R", join(ROOT, path), join(directory, path)]);

@@ -272,6 +272,9 @@ const WITH_NEWEST_PGBOUNCER: Runs = [
   ...e2e("server-connections", "pooled-failovers", "random-rules", "copies-and-cancels", "changed-modes"),
 ];
 
+/** From 3.2 on, HAProxy keeps the connections of its checks. */
+const WITH_NEWEST_HAPROXY: Runs = e2e("kept-checks", "haproxy-checks", "haproxy-names", "held-checks");
+
 /** The long parts that are no subject's folder. */
 const CROSS_PARTS = {
   // The one story of `kubelet-cluster` cannot be cut, and takes half an hour of one core.
@@ -356,6 +359,7 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
   "later-pgbackrest": using(LATER, [...WITH_LATER_PGBACKREST, ...e2e("repository-host")]),
   "newest-pgbackrest": using({ GUACAMOLE_TEST_PGBACKREST: "newest" }, WITH_NEWEST_PGBACKREST),
   "newest-pgbouncer": using({ GUACAMOLE_TEST_PGBOUNCER: "newest" }, WITH_NEWEST_PGBOUNCER),
+  "newest-haproxy": using({ GUACAMOLE_TEST_HAPROXY: "newest" }, WITH_NEWEST_HAPROXY),
   "newest-ansible": using({ GUACAMOLE_TEST_ANSIBLE: "newest" }, filesIn(MANUAL, "ansible")),
   majors: [
     ...using(NEWEST, SLOW_POSTGRES),

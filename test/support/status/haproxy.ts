@@ -5,12 +5,18 @@ import { renderHaproxyConfig } from "../../../src/cli/status/haproxy-config.ts";
 import type { KnownNames } from "../../../src/cli/status/haproxy-names.ts";
 import { nextPort } from "../ports-in-turn.ts";
 import { remember, removed } from "../runner/left-behind.ts";
+import { isWanted, NEWEST_HAPROXY } from "../runner/newest-companions.ts";
+import { ROOT } from "../source-tree.ts";
 import { bareEnvironment } from "../tested-binary.ts";
 
+const NEWEST = isWanted(NEWEST_HAPROXY) ? join(ROOT, NEWEST_HAPROXY.directory, NEWEST_HAPROXY.program) : "";
+
 /** The variable HAPROXY names another version. */
-export const HAPROXY = [process.env["HAPROXY"] ?? "", "/usr/sbin/haproxy", Bun.which("haproxy") ?? ""].find(
-  (path) => existsSync(path),
-);
+export const HAPROXY = [
+  process.env["HAPROXY"] ?? NEWEST,
+  "/usr/sbin/haproxy",
+  Bun.which("haproxy") ?? "",
+].find((path) => existsSync(path));
 
 /** Why there can be none here; null if there can. */
 export const whyNoHaproxy = HAPROXY === undefined ? "HAProxy is not installed" : null;

@@ -1,6 +1,7 @@
 /** Hosts that answer HAProxy's checks as a test says, and whose servers say the host's name. */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import { emptyHealthResponse } from "../../../src/api/status/probe-routes.ts";
 import { parseRequestUrl } from "../../../src/base/request-url.ts";
 import type { ClientAuthority } from "../identity/client-authority.ts";
 
@@ -31,6 +32,8 @@ export async function startHost(
     isStale: false,
     delayMs: 0,
     checks: 0,
+    /** The requests that its API has answered. A connection is told by its port. */
+    requests: [] as { readonly path: string; readonly port: number | undefined }[],
     answers: Promise.resolve(),
   };
   const { cert, key } = await authority.issue({ subject: [{ CN: [name] }], usage: "serverAuth" });
@@ -38,16 +41,21 @@ export async function startHost(
     hostname: "127.0.0.1",
     port: 0,
     tls: { cert, key },
-    fetch: async ({ url }) => {
+    fetch: async (request, self) => {
+      const port = self.requestIP(request)?.port;
       await state.answers;
-      const { pathname, searchParams } = parseRequestUrl(url);
+      const { pathname, search, searchParams } = parseRequestUrl(request.url);
+      state.requests.push({ path: pathname + search, port });
       if (state.isStale && searchParams.has("stale")) return new Response(null, { status: 503 });
       const isOld = state.isHeldAnswerOld && pathname === "/primary" && searchParams.has("hold_ms");
-      return new Response(null, { status: isOld || state.passes.includes(pathname) ? 200 : 503 });
+      return emptyHealthResponse(
+        { isOk: isOld || state.passes.includes(pathname), reason: "" },
+        searchParams,
+      );
     },
   });
   endings.push(() => api.stop(true));
-  const { port: apiPort } = await listen(at.apiAddress, at.apiPort, (socket) => {
+  const { server: apiServer, port: apiPort } = await listen(at.apiAddress, at.apiPort, (socket) => {
     state.checks += 1;
     const forward = () => socket.pipe(connect(api.port ?? 0, "127.0.0.1").on("error", ignore)).pipe(socket);
     setTimeout(forward, state.delayMs);
@@ -56,6 +64,7 @@ export async function startHost(
   return Object.assign(state, {
     name,
     server,
+    apiServer,
     address: at.address,
     apiPort,
     postgresPort: port,

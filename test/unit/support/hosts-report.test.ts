@@ -31,9 +31,7 @@ describe("the light client of the benchmark", () => {
     expect(() => printedChecks(FILE.replace("global\n", "global\n  spread-checks 5\n"))).toThrow(
       "'spread-checks 5'",
     );
-    expect(() => printedChecks(FILE.replace(" check-ssl ", " check-ssl check-alpn h2 "))).toThrow(
-      "'check-alpn'",
-    );
+    expect(() => printedChecks(FILE.replace(" ssl ", " ssl check-alpn h2 "))).toThrow("'check-alpn'");
   });
 });
 

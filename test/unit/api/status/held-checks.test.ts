@@ -93,6 +93,19 @@ describe("a health check", () => {
     expect(await Promise.all([...others, next])).toEqual([200, 200, 200]);
   });
 
+  test.each(["OPTIONS", "HEAD"])(
+    "with %s closes its connection only if it asks for that and passes",
+    async (method) => {
+      const { api } = promotingMember();
+      const connectionOf = async (path: string) =>
+        (await api.handle(new Request(`http://localhost${path}`, { method }), "network")).headers.get(
+          "connection",
+        );
+      const paths = ["/leader?close=on-pass", "/leader", "/primary?close=on-pass"];
+      expect(await Promise.all(paths.map(connectionOf))).toEqual(["close", null, null]);
+    },
+  );
+
   test("that is held does not keep the API from closing", async () => {
     const { api, untilHeld } = promotingMember();
     const directory = mkdtempSync(join(tmpdir(), "api-"));

@@ -37,7 +37,9 @@ test("names are followed unless that is turned off, and keep their addresses as 
 test("the patient checks follow the heartbeat timeout", async () => {
   applyCommands(member.fake);
   expect(await member.guacamole(["topology", "set", "--patience", "30s"])).toMatchObject({ code: 0 });
-  expect((await member.guacamole(["haproxy"])).out).toMatch(/\/leader\?hold_ms=9700\n.*\n.* inter 15000ms /);
+  expect((await member.guacamole(["haproxy"])).out).toMatch(
+    /\/leader\?hold_ms=9700&.*\n(.*\n){2}.* inter 15000ms /,
+  );
 });
 
 test("sessions that are half open or half closed do not wait for a dead host", async () => {
