@@ -2,9 +2,8 @@ import { Option } from "@commander-js/extra-typings";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { followAndPrintOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
-import type { Client } from "../client/typed-client.ts";
 import { parseSeconds } from "../client/typed-values.ts";
-import { sleepUnlessInterrupted, waitUntil, withWaitOptions } from "../client/wait.ts";
+import { withWaitOptions } from "../client/wait.ts";
 import { YES_OPTION } from "../client/warn-first.ts";
 import { DRY_RUN_OPTION, showImpactAndSend } from "../failover/show-impact.ts";
 import { renderMemberList } from "./render-members.ts";
@@ -48,37 +47,14 @@ export function restartCommand(ports: CliPorts) {
       const memberList = members?.join(", ") ?? "all members";
       const affectedMembers = pendingOnly === true ? `${memberList}, where a restart is pending` : memberList;
       const body = { strategy, onlyIfPending: pendingOnly, members, timeoutSeconds: timeout, allowStall };
-      if (pendingOnly === true) await awaitPendingRestart(ports, client);
       const operation = await showImpactAndSend(ports, client, options, {
         what: `This restarts PostgreSQL on ${affectedMembers}, one after another.`,
         asked: { change: "restart", members: members?.join(","), strategy, onlyIfPending: pendingOnly },
+        needsDryRunFirst: pendingOnly,
         send: (query) => client.post("/v1/restart", { query, body }),
       });
       if (operation !== null) await followAndPrintOperation(ports, client, operation, options);
     });
-}
-
-/**
- * How long to wait for the first server to report a pending restart. Servers report one within seconds of a
- * change.
- */
-const PENDING_REPORT_MS_MAX = 10_000;
-/**
- * The extra wait after the first report of a pending restart. Servers report at different times, and the
- * restart should include the later ones.
- */
-const LATE_PENDING_REPORTS_WAIT_MS = 3_000;
-
-/**
- * Waits until a pending restart is reported, so that the command also works right after a change of
- * parameters. Returns false if none is reported in time.
- */
-export async function awaitPendingRestart(ports: CliPorts, client: Client): Promise<boolean> {
-  const isPending = async () =>
-    (await client.get("/v1/members")).some(({ pendingRestart }) => pendingRestart.length > 0);
-  const isReported = await waitUntil(ports, PENDING_REPORT_MS_MAX, isPending, Boolean);
-  if (isReported) await sleepUnlessInterrupted(ports, LATE_PENDING_REPORTS_WAIT_MS);
-  return isReported;
 }
 
 /** `guacamole member restart` */
@@ -116,10 +92,10 @@ export function memberRestartCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       const { pendingOnly, ifRole, strategy, timeout, allowStall } = options;
       const body = { onlyIfPending: pendingOnly, ifRole, strategy, timeoutSeconds: timeout, allowStall };
-      if (pendingOnly === true) await awaitPendingRestart(ports, client);
       const operation = await showImpactAndSend(ports, client, options, {
         what: `This restarts PostgreSQL on ${name}.`,
         asked: { change: "restart", members: name, strategy: strategy ?? "in-place" },
+        needsDryRunFirst: pendingOnly,
         send: (query) => client.post("/v1/members/:name/restart", { params: { name }, query, body }),
       });
       if (operation !== null) await followAndPrintOperation(ports, client, operation, options);

@@ -13,6 +13,7 @@ import {
   M3,
   NO_FINDINGS,
   observed,
+  pollingClock,
   STOPPED,
   statusOf,
   WORK_MEM,
@@ -33,8 +34,28 @@ beforeEach(async () => {
 });
 afterEach(() => member.close());
 
+/** Has each member report that it has applied the next version of the spec, and what is pending then. */
+function reportApplied(pendingRestart: readonly string[], more: { instance?: string } = {}): void {
+  const { fake } = member;
+  const report = { spec: { generation: 2, checksum: null }, pendingRestart, ...more };
+  fake.local = fake.local && { ...fake.local, ...report };
+  for (const [id, { status }] of fake.observations)
+    fake.observations.set(id, observed({ ...status, ...report }));
+}
+
+/** Makes the statuses show the servers' pending restart only once the member has waited for them. */
+function reportPendingLate(onWait: () => void): void {
+  isPending = true;
+  reportApplied([]);
+  const clock = pollingClock(() => {
+    reportApplied([CONNECTIONS.name], { instance: "running" });
+    onWait();
+  });
+  Object.assign(member.fake.ports, { clock });
+}
+
 test("Ctrl-C during a wait keeps the next change from being sent", async () => {
-  member.onSleep = () => member.interrupt.abort();
+  reportPendingLate(() => member.interrupt.abort());
   const { code, err } = await member.guacamole(["restart", "--pending-only"]);
   expect([code, err, member.fake.commands]).toEqual([
     3,
@@ -43,18 +64,24 @@ test("Ctrl-C during a wait keeps the next change from being sent", async () => {
   ]);
 });
 
-describe("config set --restart", () => {
-  /** Has each member report that it has applied the next version of the spec, and what is pending then. */
-  function reportApplied(pendingRestart: readonly string[]): void {
-    const { fake } = member;
-    const report = { spec: { generation: 2, checksum: null }, pendingRestart };
-    fake.local = fake.local && { ...fake.local, ...report };
-    for (const [id, { status }] of fake.observations)
-      fake.observations.set(id, observed({ ...status, ...report }));
-  }
-
-  test("succeeds, and announces no restart, if the servers run with the value already", async () => {
+test.each(["restart", "member restart m2"])(
+  "%s --pending-only leaves the waiting to the member",
+  async (line) => {
+    let sleeps = 0;
+    member.onSleep = () => void sleeps++;
+    const argv = [...line.split(" "), "--pending-only", "--no-wait"];
     reportApplied([]);
+    const refused = await member.guacamole(argv);
+    expect([refused.code, refused.err]).toEqual([3, expect.stringContaining("No restart is pending")]);
+    expect(refused.err).not.toContain("This restarts");
+    expect([sleeps, member.fake.commands]).toEqual([0, []]);
+  },
+);
+
+describe("config set --restart", () => {
+  test("succeeds without a pause, and announces no restart, if the servers run with the value already", async () => {
+    reportApplied([]);
+    member.onSleep = () => member.interrupt.abort();
     const argv = ["config", "set", `max_connections=${CONNECTIONS.setting}`, "--restart"];
     for (const { code, out, err } of [await member.guacamole(argv), await member.guacamole(argv)]) {
       expect({ code, err }).toEqual({ code: 0, err: wording("no-restart-is-needed") });
