@@ -143,6 +143,12 @@ export class CertificateManager extends LoopBase<CertificateManagerOptions> impl
     return this.#status;
   }
 
+  /** A revocation and the start of a CA rotation cause a check at once, because a command waits for them. */
+  wakeKey(): string {
+    const { revocationCount, authorityChange } = this.options.cluster();
+    return `${revocationCount} ${authorityChange?.operationId}`;
+  }
+
   /** @returns the milliseconds until the next check. */
   async iterate(): Promise<number> {
     await this.check();

@@ -333,6 +333,17 @@ describe("revoked certificates of roles", () => {
     agreed = { ...agreed, roleCertificates, revocationCount: (agreed.revocationCount ?? 0) + 1 };
   };
 
+  test("start a check at once, as the start of a CA rotation does, while a new certificate does not", async () => {
+    const kept = await keeper([]);
+    const keys = [kept.wakeKey()];
+    agreed = { ...agreed, roleCertificates: [known("41", present, false)] };
+    expect([kept.wakeKey()]).toEqual(keys);
+    revoke(known("41", present, true));
+    keys.push(kept.wakeKey());
+    agreed = { ...agreed, authorityChange: both("trust") };
+    expect(new Set([...keys, kept.wakeKey()]).size).toBe(3);
+  });
+
   test("are given to PostgreSQL only, once, until they expire", async () => {
     const [peers, postgres] = [taker("peers", false), taker("PostgreSQL", false)];
     const kept = await keeper([peers, { ...postgres, refusesRevoked: true }]);
