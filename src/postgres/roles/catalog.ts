@@ -122,6 +122,8 @@ export class Catalog {
   readonly #slowStatements: SlowStatements;
   /** The short-lived sessions that `#inDatabase` has open now. */
   readonly #databaseSessions = new Set<postgres.Sql>();
+  /** The idle session of the last statement inside a database, which the next statement there can use. */
+  #keptSession: { readonly database: string; readonly sql: postgres.Sql } | null = null;
   #sql: postgres.Sql | null = null;
   #closeCount = 0;
 
@@ -160,6 +162,7 @@ export class Catalog {
     inside: ReadonlyMap<string, DatabaseContentsRequest> = new Map(),
     onRead?: () => void,
   ): Promise<ObservedCatalog> {
+    await this.#closeKeptSession();
     const [row] = await this.#withPool((sql) => sql.unsafe<CatalogRow[]>(CATALOG_QUERY));
     if (row === undefined) throw new Error("the catalog query returned no row");
     const catalog = parseCatalogRow(row);
@@ -402,6 +405,37 @@ export class Catalog {
   }
 
   /**
+   * Runs a statement inside its database, and keeps the session if it succeeds, because a new session costs
+   * several times as much as a grant. A statement elsewhere or a reading of the catalogs closes the session,
+   * and so does its idle timeout.
+   */
+  async #runInside(database: string, text: string): Promise<CatalogFailure | null> {
+    const sql =
+      this.#keptSession?.database === database
+        ? this.#keptSession.sql
+        : this.#connect(database, SESSION_SETTINGS, 1);
+    if (sql === this.#keptSession?.sql) this.#keptSession = null;
+    this.#databaseSessions.add(sql);
+    try {
+      // An event trigger may have changed the settings, and after the idle timeout the connection is a new one.
+      await sql.unsafe("DISCARD ALL");
+      await sql.unsafe(enableEventTriggersStatement(this.#options.home().major));
+      const failure = await failureOf(() => sql.unsafe(text).simple());
+      if (failure === null) this.#keptSession ??= { database, sql };
+      return failure;
+    } finally {
+      this.#databaseSessions.delete(sql);
+      if (sql !== this.#keptSession?.sql) await sql.end({ timeout: 0 }).catch(() => undefined);
+    }
+  }
+
+  async #closeKeptSession(): Promise<void> {
+    const sql = this.#keptSession?.sql;
+    this.#keptSession = null;
+    await sql?.end({ timeout: 0 }).catch(() => undefined);
+  }
+
+  /**
    * Runs the statements in their order, many in one transaction. Only consecutive `CREATE ROLE` and `ALTER
    * ROLE` statements may run concurrently. A failed statement does not prevent the others.
    *
@@ -415,6 +449,8 @@ export class Catalog {
     const closeCount = this.#closeCount;
     const results: (CatalogFailure | null)[] = [];
     for (let first = statements[0]; first !== undefined; first = statements[results.length]) {
+      if (!("inside" in first) || first.inside !== this.#keptSession?.database)
+        await this.#closeKeptSession();
       const databaseBusy = this.#slowStatements.whyDatabaseBusy(first);
       const mode = executionModeOf(first);
       if (databaseBusy !== null || mode === "alone")
@@ -454,6 +490,10 @@ export class Catalog {
         );
       return this.#slowStatements.run(statement, () => failureOf(change));
     }
+    if ("inside" in statement)
+      return this.#slowStatements.run(statement, () =>
+        this.#runInside(database, renderCatalogStatement(statement)),
+      );
     const work = async (sql: postgres.Sql) => {
       if (statement.kind === "drop-database") {
         const { length } = await sql.unsafe(LASTING_SESSIONS_QUERY, [statement.database]);
@@ -514,7 +554,7 @@ export class Catalog {
     const open = [this.#sql, ...this.#databaseSessions];
     this.#sql = null;
     this.#closeCount += 1;
-    await Promise.all(open.map((sql) => sql?.end({ timeout: 0 })));
+    await Promise.all([this.#closeKeptSession(), ...open.map((sql) => sql?.end({ timeout: 0 }))]);
   }
 
   async #runBatch(batch: readonly CatalogStatement[]): Promise<readonly (CatalogFailure | null)[]> {

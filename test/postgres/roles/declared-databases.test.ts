@@ -72,6 +72,26 @@ describePrimary((primary) => {
     expect(primary.sqlIn("orders", "SHOW search_path")).toBe("reports, public");
   });
 
+  test("runs the statements inside a database in one session, each with guacamole's settings", async () => {
+    primary.server.sql("CREATE DATABASE many");
+    primary.sqlIn(
+      "many",
+      `CREATE TABLE seen (pid int, who text, lock_timeout text);
+      CREATE FUNCTION note() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
+        INSERT INTO public.seen VALUES (pg_backend_pid(), current_user, current_setting('lock_timeout'));
+        SET lock_timeout = 0;
+      END $$;
+      CREATE EVENT TRIGGER note ON ddl_command_end EXECUTE FUNCTION note();`,
+    );
+    primary.server.sql("ALTER DATABASE many SET role = app");
+    expect(await carriedOut({ many: { schemas: { a: {}, b: {}, c: {} } } })).toEqual([null, null, null]);
+    primary.server.sql("ALTER DATABASE many RESET role");
+    expect(
+      primary.sqlIn("many", "SELECT count(*), who, lock_timeout FROM seen GROUP BY pid, who, lock_timeout"),
+    ).toBe("3|postgres|2s");
+    await converge({ many: { isAbsent: true } });
+  });
+
   const entrants = (database: string) =>
     primary.server.sql(`SELECT string_agg(name, ' ' ORDER BY name) FROM unnest('{app,sales,public}'::text[]) AS name
       WHERE has_database_privilege(name, '${database}', 'connect')`);
