@@ -63,6 +63,8 @@ const recorder = Bun.serve({
           "/v1/operations": [{ id: ID }],
         }[pathname] ?? [],
       );
+    // A dry run changes nothing, so the console need not send it.
+    if (search.includes("dryRun")) return Response.json({});
     writes.push([request.method, `${pathname}${search}`, JSON.parse((await request.text()) || "{}")]);
     return Response.json({ status: 409, code: "recorded", detail: "Recorded." }, { status: 409 });
   },
