@@ -26,7 +26,11 @@ export function publishTables(
 export function withOverview(page: string, appendix: string): string {
   const { rows, builds } = overviewOf(page + appendix);
   const overview = table(["figure", "guacamole", "best other set-up", "its figure"], rows);
-  return withTables(page, "overview", `${overview}\n\nMeasured on ${builds.join(" and ")}.`);
+  return withTables(
+    page,
+    "overview",
+    `${overview}\n\nMeasured on ${new Intl.ListFormat("en-GB").format(builds)}.`,
+  );
 }
 
 function readPage(page: string): string {
