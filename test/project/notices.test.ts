@@ -10,13 +10,14 @@ import { bundledComponent, licenceSource, npmComponent } from "../../src/packagi
 import { licences } from "../../src/packaging/notices/licences.ts";
 import { makeNotices } from "../../src/packaging/notices/make-notices.ts";
 import { run } from "../../src/packaging/package-tree.ts";
+import { compileHoldCancel } from "../../src/postgres/failover/compile-hold-cancel.ts";
 import { flawsOf, Page } from "../manual/runner/page.ts";
-import { ROOT } from "../support/source-tree.ts";
+import { listFiles, ROOT } from "../support/source-tree.ts";
 import { verbatim } from "../support/wording/wording.ts";
 import { SYFT, whyNoSyft } from "./tools.ts";
 
 interface Sbom {
-  readonly components: readonly { "bom-ref": string; name: string; version?: string }[];
+  readonly components: readonly { "bom-ref": string; name: string; version?: string; purl: string }[];
   readonly dependencies: readonly { ref: string; dependsOn: readonly string[] }[];
 }
 
@@ -63,6 +64,18 @@ describe("the SBOM", () => {
     expect(componentNamed("ramda")).not.toHaveProperty("version");
   });
 
+  test("has the C module under the name that it gives PostgreSQL, and the module links nothing else", () => {
+    const name = "guacamole_hold_cancel";
+    expect(componentNamed(name)).toMatchObject({
+      purl: `pkg:generic/${name}@1.2.3`,
+      licenses: [{ expression: "Apache-2.0" }],
+    });
+    const file = join(directory, "module.so");
+    writeFileSync(file, compileHoldCancel(), "base64");
+    expect(readFileSync(file).includes(name)).toBe(true);
+    expect(run(["readelf", "--dynamic", file])).not.toContain("NEEDED");
+  });
+
   test("has a reference of its own for each component, which exactly one other contains", () => {
     const references = sbom.components.map((each) => each["bom-ref"]);
     expect(new Set(references).size).toBe(references.length);
@@ -75,6 +88,12 @@ describe("the licences", () => {
     expect(notices.licences).toStartWith("guacamole 1.2.3: Apache-2.0\n");
     const titles = sbom.components.map(({ name, version }) => (version ? `${name} ${version}` : name));
     expect(titles.filter((title) => !notices.licences.includes(`---\n${title}: `))).toEqual([]);
+  });
+
+  test("name each source file in C", () => {
+    const sources = listFiles().flatMap(({ path }) => (/^src\/.*\.c$/.test(path) ? path : []));
+    expect(sources).not.toBeEmpty();
+    expect(sources.filter((path) => !notices.licences.includes(path))).toEqual([]);
   });
 
   test.each([

@@ -1,4 +1,4 @@
-/** Describes one third party's part of the executable, and reads such a description from an npm package. */
+/** Describes one part of the executable, and reads such a description from an npm package. */
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { manifestAt } from "../dependencies.ts";
@@ -19,8 +19,10 @@ export interface Component {
   readonly version: string | null;
   /** An SPDX expression. */
   readonly license: string;
-  /** The home of the source code. Null for an npm package, which its name identifies. */
+  /** The home of the source code. Null for an npm package, which its name identifies, and for guacamole's own code. */
   readonly website: string | null;
+  /** Marks guacamole's own code, which a scanner must not take for an npm package of that name. */
+  readonly isOwn?: true;
   readonly texts: readonly LicenceText[];
   /** The components that this one links or bundles. */
   readonly parts: readonly Component[];

@@ -8,7 +8,7 @@ import { manifestAt, runtimeDependencies } from "../dependencies.ts";
 import { write } from "../package-tree.ts";
 import { runTarget } from "../release/release-inputs.ts";
 import { bunComponent } from "./bun-runtime.ts";
-import { installLicenceSources, npmComponent, ROOT } from "./component.ts";
+import { type Component, installLicenceSources, npmComponent, ROOT } from "./component.ts";
 import { licences } from "./licences.ts";
 import { sbomOf } from "./sbom.ts";
 import { swaggerUiComponent } from "./swagger-ui.ts";
@@ -24,9 +24,17 @@ export function makeNotices(version: string): Notices {
   const packages = runtimeDependencies(ROOT).map(({ name, directory }) =>
     name === "swagger-ui-dist" ? swaggerUiComponent(directory) : npmComponent(directory),
   );
-  const product = { ...npmComponent(ROOT), version, parts: [bunComponent(), ...packages] };
+  const own = { ...npmComponent(ROOT), version };
+  const product = { ...own, parts: [moduleComponent(own), bunComponent(), ...packages] };
   const sbom = sbomOf(product, manifestAt(ROOT).description);
   return { licences: licences(product), sbom: `${JSON.stringify(sbom, null, 2)}\n` };
+}
+
+/** The module becomes a file of its own on each host, where it has the name by which PostgreSQL lists it. */
+function moduleComponent(own: Component): Component {
+  const notice = `This is the module hold-cancel.so, which guacamole loads into PostgreSQL. It is
+compiled from guacamole's src/postgres/failover/hold-cancel.c, and links no library.`;
+  return { ...own, name: "guacamole_hold_cancel", isOwn: true, texts: [["notice", notice], ...own.texts] };
 }
 
 export function writeNotices(directory: string, notices: Notices): void {

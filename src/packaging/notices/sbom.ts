@@ -40,8 +40,9 @@ function flatten(entry: Entry): readonly Entry[] {
   return [entry, ...entry.parts.flatMap(flatten)];
 }
 
-function packageUrl({ name, version, website }: Component): string {
-  const path = website === null ? `npm/${name.replace("@", "%40")}` : `generic/${name.toLowerCase()}`;
+function packageUrl({ name, version, website, isOwn }: Component): string {
+  const path =
+    website === null && !isOwn ? `npm/${name.replace("@", "%40")}` : `generic/${name.toLowerCase()}`;
   return version === null ? `pkg:${path}` : `pkg:${path}@${version}`;
 }
 
