@@ -1,11 +1,11 @@
-# Runs .ci/run for each pull request and each push to main. It gets no secret.
+# Runs .ci/run for each pull request and each push to main or to a release's branch. It gets no secret.
 # This workflow is checked with actionlint, but untried on GitHub.
 name: CI
 
 on:
   pull_request:
   push:
-    branches: [main]
+    branches: [main, "release-*"]
   workflow_call:
 
 permissions:

@@ -1,4 +1,4 @@
-# For a tag such as v0.6.0, runs all tests, hands their results to make release, and publishes dist/release:
+# For a tag such as v0.6.0, runs the tests, hands their results to make release, and publishes dist/release:
 # its images in the repository's container registry, the rest of the directory on GitHub Pages, and its top files
 # as a GitHub release. CONTRIBUTING.md has the settings.
 # This workflow is checked with actionlint, but untried on GitHub.
@@ -50,13 +50,16 @@ jobs:
     needs: check
     uses: ./.github/workflows/ci.yml
 
+  # A patch needs none. So the jobs below run also after this one was skipped, but not after any failure.
   long-tests:
     needs: check
+    if: endsWith(github.ref_name, '.0')
     uses: ./.github/workflows/long-tests.yml
 
   # Only this job has the key, and it cannot write to the repository.
   build:
     needs: [check, test, long-tests]
+    if: ${{ !failure() && !cancelled() }}
     environment: release
     runs-on: ubuntu-24.04
     timeout-minutes: 45
@@ -101,6 +104,7 @@ jobs:
   # The images are pushed first, because the chart and the Compose file on the pages name them.
   images:
     needs: [check, build]
+    if: ${{ !failure() && !cancelled() }}
     permissions:
       packages: write
     runs-on: ubuntu-24.04
@@ -123,6 +127,7 @@ jobs:
 
   pages:
     needs: images
+    if: ${{ !failure() && !cancelled() }}
     environment: github-pages
     permissions:
       pages: write
@@ -148,6 +153,7 @@ jobs:
   # The release is announced last, because its install script downloads from the pages.
   announce:
     needs: pages
+    if: ${{ !failure() && !cancelled() }}
     permissions:
       contents: write
     runs-on: ubuntu-24.04

@@ -23,7 +23,8 @@ import { type DebianHost, DebianHosts, MACHINE_ADDRESS } from "../support/hosts/
 import { PodImages } from "../support/hosts/pod-images.ts";
 import { COMMIT_SECONDS, GIT_IDENTITY, ReleaseClone, whyNoRelease } from "../support/hosts/release-clone.ts";
 import { REQUIRED_MAJORS } from "../support/postgres/find-postgres.ts";
-import { ALL_PARTS } from "../support/runner/release-gate.ts";
+import { NEXT_PATCH } from "../support/releases/release-line.ts";
+import { ALL_PARTS, PATCH_PARTS } from "../support/runner/release-gate.ts";
 import { MAKE_TEST, readKeys } from "../support/runner/result-keys.ts";
 import { Results } from "../support/runner/results.ts";
 import { TestedContent } from "../support/runner/tested-content.ts";
@@ -119,6 +120,37 @@ async function expectScriptRefusesDamage(host: DebianHost): Promise<void> {
   expect(has(host, "/opt/refused")).toBe(false);
 }
 
+/** The executable brings the compiled module for PostgreSQL, so a host must get by without a compiler. */
+async function expectDemoWithoutCompiler(host: DebianHost, program: string, user?: string): Promise<void> {
+  const names = "( -name cc -o -name cc1 -o -name *gcc -o -name gcc-* -o -name clang* -o -name tcc )";
+  expect(await host.succeed("find", "/usr", ...names.split(" "), "-xtype", "f", "-executable")).toBe("");
+  const how = user === undefined ? {} : { user };
+  expect(await succeed(host, `${program} demo --seconds 1`, how)).toMatch(DEMO_RESULT);
+}
+
+/** Notes results for a clone's files as they are, as another machine would hand them in. */
+function resultsFor({ directory }: ReleaseClone, handedIn: string) {
+  const files = listFiles()
+    .map(({ path }) => ({ path, absolutePath: join(directory, path) }))
+    .filter(({ absolutePath }) => statSync(absolutePath, { throwIfNoEntry: false })?.isFile());
+  const machine = {
+    majors: REQUIRED_MAJORS,
+    environment: { TZ: "UTC", TMPDIR: "/elsewhere" },
+    otherBinary: null,
+  };
+  const keyOf = readKeys(machine, new TestedContent(files));
+  return (shard: string, tested: typeof MAKE_TEST, { failed = 0, skipped = 0 } = {}) =>
+    new Results(join(handedIn, shard)).add(keyOf(tested), {
+      ...{ path: tested.path, counts: { passed: 1, failed, skipped }, isComplete: skipped === 0 },
+      ...{ seconds: 1, cpuSeconds: 1, atMs: 0 },
+    });
+}
+
+const runGate = (clone: ReleaseClone, handedIn: string) =>
+  clone.run(".tools/node_modules/bun/bin/bun.exe test/support/runner/release-gate.ts", {
+    RELEASE_RESULTS: handedIn,
+  });
+
 const APACHE_FILE = "/etc/guacamole/guacamole.properties";
 const installApache = (host: DebianHost) =>
   host.succeed(
@@ -199,25 +231,9 @@ describeStory(
     part(
       "takes the results of other clones, if all have passed and none has skipped a test",
       async (story) => {
-        const files = listFiles()
-          .map(({ path }) => ({ path, absolutePath: join(maker.directory, path) }))
-          .filter(({ absolutePath }) => statSync(absolutePath, { throwIfNoEntry: false })?.isFile());
-        const machine = {
-          majors: REQUIRED_MAJORS,
-          environment: { TZ: "UTC", TMPDIR: "/elsewhere" },
-          otherBinary: null,
-        };
-        const keyOf = readKeys(machine, new TestedContent(files));
         const handedIn = join(story.directory, "handed-in");
-        const note = (shard: string, tested: typeof MAKE_TEST, { failed = 0, skipped = 0 } = {}) =>
-          new Results(join(handedIn, shard)).add(keyOf(tested), {
-            ...{ path: tested.path, counts: { passed: 1, failed, skipped }, isComplete: skipped === 0 },
-            ...{ seconds: 1, cpuSeconds: 1, atMs: 0 },
-          });
-        const gate = () =>
-          rebuilder.run(".tools/node_modules/bun/bin/bun.exe test/support/runner/release-gate.ts", {
-            RELEASE_RESULTS: handedIn,
-          });
+        const note = resultsFor(maker, handedIn);
+        const gate = () => runGate(rebuilder, handedIn);
         for (const [name, runs] of ALL_PARTS)
           for (const each of runs) note(name, each, { skipped: each === MAKE_TEST ? 1 : 0 });
         expect(await gate()).toMatchObject({
@@ -341,7 +357,7 @@ describeStory(
     part("is installed by apt, with PostgreSQL and the manual, and runs the demo", async (story) => {
       const host = story.host("m1");
       await installByApt(host);
-      expect(await succeed(host, "guacamole demo --seconds 1")).toMatch(DEMO_RESULT);
+      await expectDemoWithoutCompiler(host, "guacamole");
       const [manual = ""] =
         /\/usr\/share\/doc\/\S+docs/.exec(await host.succeed("guacamole", "--help")) ?? [];
       expect(has(host, `${manual}/guide/install.md`)).toBe(true);
@@ -355,6 +371,13 @@ describeStory(
       const socket = ["--unix-socket", "/var/lib/guacamole/api.sock"];
       const served = await host.succeed("curl", "-fsS", ...socket, "http://localhost/openapi.json");
       expect(JSON.parse(textOf("openapi.json"))).toEqual(JSON.parse(served));
+    });
+
+    part("brings a module that PostgreSQL loads on that host without a compiler", async (story) => {
+      const { stdout } = await story.host("m1").run("guacamole", "doctor", "--output", "json");
+      expect(JSON.parse(stdout)).toContainEqual(
+        expect.objectContaining({ subject: "query timeouts", state: "good" }),
+      );
     });
 
     part(
@@ -422,7 +445,7 @@ describeStory(
       );
       expect(said).toContain("apt-get install postgresql");
       await host.install("postgresql-15");
-      expect(await succeed(host, "~/.local/bin/guacamole demo --seconds 1", { user })).toMatch(DEMO_RESULT);
+      await expectDemoWithoutCompiler(host, "~/.local/bin/guacamole", user);
     });
 
     part("has a script that does nothing if its download is cut off, wherever that is", async (story) => {
@@ -478,17 +501,57 @@ describeStory(
       expect(existsSync(published("../release.unfinished"))).toBe(false);
     });
 
-    part("can still be installed by apt from the next one, as a pin and as a rollback", async (story) => {
+    part(
+      "gets a branch for a patch, which needs no long test and must keep the feature level",
+      async (story) => {
+        const line = NEXT_PATCH.replace(/\.\d+$/, "");
+        const commit = (message: string) => `git commit -qam '${message}'`;
+        await maker.succeed(`git config user.name test; git config user.email test@localhost
+        git tag --force v${line}.0
+        sed -i 's/^export const FEATURE_LEVEL = /&1/' src/cluster/feature-level.ts; ${commit("a feature")}; git tag feature
+        echo 'const int is_patched = 1;' >>src/postgres/failover/hold-cancel.c; ${commit("a fix")}; git tag fix
+        ${page.text("branch", { fill: { "0.9": line } })}`);
+        await maker.succeed(
+          `${page.text("patch", { fill: { "0.9.1": NEXT_PATCH } })}
+        sed -i '0,/^## /s//## ${NEXT_PATCH} (today)\n\nIt has a fix.\n\n&/' CHANGELOG.md; ${commit("the patch")}`,
+          { FIX: "fix" },
+        );
+        const former = version.replace(/~.*/, "");
+        const named = "package.json src/packaging/helm src/packaging/containers";
+        expect(await maker.run(`git grep -Fw ${former} -- ${named}`)).toMatchObject({
+          exitCode: 1,
+          stdout: "",
+        });
+
+        const handedIn = join(story.directory, "handed-in");
+        expect(await runGate(maker, handedIn)).toMatchObject({ exitCode: 1 });
+        const note = resultsFor(maker, handedIn);
+        for (const each of [...PATCH_PARTS.values()].flat()) note("patch", each);
+        expect(await runGate(maker, handedIn)).toMatchObject({ exitCode: 0 });
+
+        await maker.succeed("git cherry-pick feature");
+        expect(
+          await maker.run(`${makeRelease()} UNTESTED=1`, { ...environment, KEY_DIRECTORY: key }),
+        ).toMatchObject({
+          exitCode: 2,
+          stderr: expect.stringContaining("src/cluster/feature-level.ts"),
+        });
+        await maker.succeed("git reset -q --hard HEAD^");
+      },
+    );
+
+    part("is followed by that patch, which apt installs and takes back", async (story) => {
       await maker.succeed(`${makeRelease()} UNTESTED=1`, { ...environment, KEY_DIRECTORY: key });
       const next = versionInNotes();
-      expect(next).not.toBe(version);
+      expect(next).toStartWith(`${NEXT_PATCH}~`);
+      expect(textOf("RELEASE-NOTES.md")).toContain("\n\nIt has a fix.\n\n## Images");
       const host = story.host("m1");
       await updateApt(host);
       // apt would otherwise take the earlier package from its cache.
       await sh(host, "rm -f /var/cache/apt/archives/guacamole_*");
       const installed = () => host.succeed("guacamole", "version");
       await host.install("guacamole");
-      expect(await installed()).toContain(next.slice(-12));
+      expect(await installed()).toContain(`${NEXT_PATCH} (${next.slice(-12)})`);
       await page.inline("apt install guacamole=", host, {
         fill: { EARLIER: version },
         answers: { "[Y/n]": "" },

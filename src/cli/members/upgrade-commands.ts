@@ -35,7 +35,7 @@ export function upgradeCommand(ports: CliPorts) {
   return new Command("upgrade")
     .summary("rolling upgrade of guacamole: show each member's release, and finish the upgrade")
     .description(
-      "To upgrade guacamole from the previous release, replace the binary and restart it on one host at a time. PostgreSQL is not restarted. For one day, you can downgrade by the same steps with the old binary. An older cluster needs 'guacamole upgrade migrate'.",
+      "To upgrade guacamole from the previous release, replace the binary and restart it on one host at a time. PostgreSQL is not restarted. For one day, you can downgrade by the same steps with the old binary. A patch release can be taken back at any time. An older cluster needs 'guacamole upgrade migrate'.",
     )
     .addCommand(show, { isDefault: true })
     .addCommand(finish)

@@ -32,6 +32,16 @@ export function listPackages(previous: string, key: string): EarlierPackages {
   }
 }
 
+/** @throws {Error} if a later release is published, as a patch of an older line would replace its executable and manual. */
+export function requireNoLaterRelease(published: EarlierPackages, version: string): void {
+  const numberOf = (each: string) => each.replace(/~.*/, "");
+  const later = published.find(([url]) => Bun.semver.order(numberOf(versionOf(url)), numberOf(version)) > 0);
+  if (later !== undefined)
+    throw new Error(
+      `${later[0]} is published already, and ${version} would take the place of that later release. Release from the branch of the newest line, with a higher version.`,
+    );
+}
+
 /** Returns the packages from that version on, or all for "". @throws {Error} if none has that version. */
 export function fromVersion(all: EarlierPackages, oldest: string): EarlierPackages {
   if (oldest === "") return all;

@@ -13,9 +13,16 @@ import { type Files, normalizeTree, run, write, writeChecksums } from "../packag
 import { fillManualPage, parseRegistry } from "../released-names.ts";
 import { makeSite } from "../site/make-site.ts";
 import { aptSources, writeAptRepository } from "./apt-repository.ts";
-import { downloadPackages, type EarlierPackages, fromVersion, listPackages } from "./earlier-packages.ts";
+import {
+  downloadPackages,
+  type EarlierPackages,
+  fromVersion,
+  listPackages,
+  requireNoLaterRelease,
+} from "./earlier-packages.ts";
 import { moveImageArchives } from "./image-archives.ts";
 import { notesOf, type Release, TRIAL_NOTICE } from "./notes.ts";
+import { requireCompatiblePatch } from "./patch-release.ts";
 import {
   parseAddress,
   parseKeyDirectory,
@@ -45,10 +52,12 @@ function main([step, version = ""]: readonly string[]): void {
   requirePrograms("podman", "curl");
   const release = { version, commit: requireCleanCommit(), address, registry, isTrial };
   if (!isTrial) requireCountableHistory(version);
+  requireCompatiblePatch(version, ROOT);
   const notes = notesOf(readFileSync(join(ROOT, "CHANGELOG.md"), "utf8"), release);
   const publicKeys = checkKey(key);
   const previous = parsePrevious(process.env["RELEASE_PREVIOUS"] ?? "", address);
   const listed = previous === null ? [] : listPackages(previous, key);
+  requireNoLaterRelease(listed, version);
   const earlier = fromVersion(listed, process.env["RELEASE_OLDEST"] ?? "");
   if (step === "check") return;
   requireBuiltFrom(release.commit);

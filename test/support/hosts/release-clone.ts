@@ -1,7 +1,9 @@
 /** Clones in which a test runs `make release` and `make package`, which would otherwise replace the binary that other tests are running. */
 import { cpSync, existsSync, mkdirSync, mkdtempSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { version } from "../../../package.json";
 import { filesIn, run } from "../../../src/packaging/package-tree.ts";
+import { patchedTagOf } from "../../../src/packaging/release/patch-release.ts";
 import { installGenerator, isGeneratorInstalled } from "../../../src/packaging/site/generator.ts";
 import { listFiles, ROOT } from "../source-tree.ts";
 import { bareEnvironment, type Run } from "../tested-binary.ts";
@@ -45,6 +47,9 @@ export class ReleaseClone {
       cpSync(absolutePath, join(directory, path));
     const commit = `GIT_COMMITTER_DATE='${COMMIT_SECONDS} +0000' git ${GIT_IDENTITY.join(" ")} commit -qm sources`;
     await clone.succeed(`git init -q && git add -A && ${commit}`);
+    // On a release's branch, `make release` needs that tag, and this repository has no history.
+    const patched = patchedTagOf(version);
+    if (patched !== null) await clone.succeed(`git tag ${patched}`);
     clone.#setUp(1_000_000_000);
     return clone;
   }

@@ -10,7 +10,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { guacamole, testedBinary } from "../tested-binary.ts";
+import { runBinary, testedBinary } from "../tested-binary.ts";
 
 const HASH_BYTES = 4;
 
@@ -49,8 +49,12 @@ export class InstalledBinary {
 }
 
 /** Version and commit of the tested binary. */
-export async function testedRelease(): Promise<string> {
-  const { stdout } = await guacamole("version");
+export function testedRelease(): Promise<string> {
+  return releaseOf(testedBinary());
+}
+
+export async function releaseOf(binary: string): Promise<string> {
+  const { stdout } = await runBinary(binary, "version");
   return stdout.replace(/^guacamole /, "").trim();
 }
 

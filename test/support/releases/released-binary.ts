@@ -9,7 +9,7 @@ const REPOSITORY = resolve(import.meta.dir, "../../..");
  * The path of the binary. Built once, with the packages that are installed now, since tests have no network. A package that only a
  * release needs stays among `devDependencies`.
  */
-export function releasedBinary({ commit }: Release): string {
+export function releasedBinary({ commit }: Pick<Release, "commit">): string {
   const releases = join(REPOSITORY, ".tools", "released");
   const binary = join(releases, `guacamole-${commit}`);
   if (existsSync(binary)) return binary;
@@ -19,14 +19,19 @@ export function releasedBinary({ commit }: Release): string {
   try {
     const archive = run(["git", "-C", REPOSITORY, "archive", commit]);
     run(["tar", "-x", "-C", tree], archive);
-    symlinkSync(join(REPOSITORY, "node_modules"), join(tree, "node_modules"));
-    // Without its own tools: what is installed here does.
-    run(["make", "-C", tree, "-o", "setup", "build", `BUN=${process.execPath}`, `COMMIT=${commit}`]);
-    renameSync(join(tree, "dist", "guacamole"), binary);
+    renameSync(buildIn(tree, `COMMIT=${commit}`), binary);
   } finally {
     rmSync(tree, { recursive: true, force: true });
   }
   return binary;
+}
+
+/** Builds a copy of the sources, with these variables for make. @returns the path of the binary. */
+export function buildIn(tree: string, ...variables: readonly string[]): string {
+  symlinkSync(join(REPOSITORY, "node_modules"), join(tree, "node_modules"));
+  // Without its own tools: what is installed here does.
+  run(["make", "-C", tree, "-o", "setup", "build", `BUN=${process.execPath}`, ...variables]);
+  return join(tree, "dist", "guacamole");
 }
 
 function run(command: readonly string[], input?: Uint8Array): Uint8Array {

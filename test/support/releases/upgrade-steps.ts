@@ -7,9 +7,9 @@ import { sendSignal } from "../../../src/system/own-processes.ts";
 import { type ClusterLife, socketOf } from "../cluster-life.ts";
 import { bareEnvironment, type Run, runBinary, testedBinary } from "../tested-binary.ts";
 import { wording } from "../wording/wording.ts";
-import { type InstalledBinary, testedRelease } from "./installed-binary.ts";
+import { type InstalledBinary, releaseOf, testedRelease } from "./installed-binary.ts";
 import { releasedBinary } from "./released-binary.ts";
-import { nameOf, type Release } from "./releases.ts";
+import type { Release } from "./releases.ts";
 
 export function postmastersOf({ cluster }: ClusterLife): readonly (number | null)[] {
   return cluster.members.map((member) => cluster.postmasterPid(member));
@@ -28,10 +28,22 @@ export async function moveMembers(
   members: readonly LocalMember[],
   untilSound: () => Promise<unknown> = () => life.untilWhole(),
 ): Promise<void> {
+  const binary = release === null ? testedBinary() : releasedBinary(release);
+  await moveMembersTo(life, installed, binary, members, untilSound);
+}
+
+/** The same for any binary. */
+export async function moveMembersTo(
+  life: ClusterLife,
+  installed: InstalledBinary,
+  binary: string,
+  members: readonly LocalMember[],
+  untilSound: () => Promise<unknown> = () => life.untilWhole(),
+): Promise<void> {
   const postmasters = postmastersOf(life);
   expect(postmasters).not.toContain(null);
-  installed.replace(release === null ? testedBinary() : releasedBinary(release));
-  const name = release === null ? await testedRelease() : nameOf(release);
+  installed.replace(binary);
+  const name = await releaseOf(binary);
   for (const member of members) {
     await stopMember(member);
     await life.cluster.start(member);

@@ -118,6 +118,7 @@ const REAL_TESTS: Runs = [
   ...using({ ...NEWEST, ...MAIN_RELEASE }, [
     ...e2e(
       "upgrade",
+      "patch-release",
       "migration",
       "in-a-browser",
       "consensus-partitions",

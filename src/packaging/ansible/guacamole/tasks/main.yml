@@ -41,7 +41,7 @@
         - not guacamole_was_bare
         - guacamole_installed.results[1].rc == 0
         - (guacamole_installed.results[1].stdout | from_json).featureLevel < 10
-        - "'0.8.0' not in guacamole_wanted_release"
+        - "'0.8.' not in guacamole_wanted_release"
 
     - name: Require the files that are to be copied
       ansible.builtin.fail:
