@@ -513,7 +513,7 @@ describeStory(
         ${page.text("branch", { fill: { "0.9": line } })}`);
         await maker.succeed(
           `${page.text("patch", { fill: { "0.9.1": NEXT_PATCH } })}
-        sed -i '0,/^## /s//## ${NEXT_PATCH} (today)\n\nIt has a fix.\n\n&/' CHANGELOG.md; ${commit("the patch")}`,
+        sed -i '0,/^## /s//## ${NEXT_PATCH} (today)\\n\\nIt has a fix.\\n\\n&/' CHANGELOG.md; ${commit("the patch")}`,
           { FIX: "fix" },
         );
         const former = version.replace(/~.*/, "");
