@@ -126,7 +126,8 @@ describeLife(
       const budget = {
         "wake-ups of the member": 24,
         "wake-ups of the supervisor": 15,
-        queries: 2.1,
+        // That includes the correction of subscriptions every 5 s, and the check of the buffers for warming every 10 s.
+        queries: 2.3,
         logins: 0.3,
         "bytes of WAL": 0,
       };
