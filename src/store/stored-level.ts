@@ -13,10 +13,10 @@ import { readStoreKey, storeKeyPathOf } from "./store-key.ts";
  * @throws {StoreError} if the database or its key cannot be read.
  */
 export function readStoredLevel(path: string): number | null {
-  if ((statSync(path, { throwIfNoEntry: false })?.size ?? 0) === 0) return null;
-  const key = readStoreKey(storeKeyPathOf(path));
-  if (key === null) throw new StoreError(`cannot read ${path}, because ${storeKeyPathOf(path)} is gone`);
   try {
+    if ((statSync(path, { throwIfNoEntry: false })?.size ?? 0) === 0) return null;
+    const key = readStoreKey(storeKeyPathOf(path));
+    if (key === null) throw new StoreError(`cannot read ${path}, because ${storeKeyPathOf(path)} is gone`);
     using raw = openWithoutWriting(path);
     const database = { path, drizzle: drizzle({ client: raw }), cipher: new RowCipher(key) };
     return readMainRow(database)?.featureLevel ?? null;

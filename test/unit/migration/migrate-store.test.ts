@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { copyFileSync, cpSync, readdirSync, readFileSync, statSync } from "node:fs";
+import { copyFileSync, cpSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { FEATURE_LEVEL, OLDER_RELEASE_REMEDY } from "../../../src/cluster/feature-level.ts";
 import { readUnappliedCommands } from "../../../src/migration/migrate-store.ts";
@@ -7,6 +7,7 @@ import { requireSupportedStore } from "../../../src/migration/supported-store.ts
 import { openDatabase } from "../../../src/store/database.ts";
 import { storePaths } from "../../../src/store/marker.ts";
 import { inspectStore } from "../../../src/store/recover.ts";
+import { StoreError } from "../../../src/store/store-error.ts";
 import { readStoredLevel } from "../../../src/store/stored-level.ts";
 import { formIn, inDirectory, joinIn, tokenCommand } from "../store/sample.ts";
 import { append, makeOld, migrate, OLD_LEVEL, withStore } from "./old-store.ts";
@@ -54,6 +55,14 @@ test("a host without a store or without a state has no level", () =>
   inDirectory((directory) => {
     expect(readStoredLevel(storePaths(directory).database)).toBeNull();
     expect(readStoredLevel(joinIn(directory))).toBeNull();
+  }));
+
+test("a data-dir that cannot be entered is an error of the store, and is left for the start to report", () =>
+  inDirectory((directory) => {
+    const occupied = join(directory, "occupied");
+    writeFileSync(occupied, "");
+    expect(() => readStoredLevel(storePaths(occupied).database)).toThrow(StoreError);
+    expect(() => requireSupportedStore(occupied)).not.toThrow();
   }));
 
 test("a migration keeps the term, the vote and the unapplied entries, and a copy of the old store", () =>
