@@ -70,6 +70,13 @@ describeLife(
         await life.untilWhole();
       }
       const primary = await life.primary();
+      // A WAL sender logs that its standby has become synchronous, under a lock that every commit needs. The log
+      // is on the volume, so that must be over before it freezes.
+      const synchronous = "select count(*) from pg_stat_replication where sync_state = 'quorum'";
+      await life.until(
+        "both standbys are synchronous",
+        async () => (await life.sql(primary, synchronous)) === "2",
+      );
       await life.sql(primary, "create table counter as select 0 as n; create table grown (n int)");
       await life.sql(primary, "update counter set n = 0; checkpoint");
       await whileFrozen(primary, async () => {
