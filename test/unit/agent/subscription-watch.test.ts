@@ -3,7 +3,7 @@
  * corrected only where commits wait for standbys.
  */
 
-import { expect, test } from "bun:test";
+import { expect, mock, test } from "bun:test";
 import { SubscriptionWatch } from "../../../src/agent/replication/subscription-watch.ts";
 import type { ClusterDocument } from "../../../src/api/status/cluster-documents.ts";
 import type { Clock } from "../../../src/base/clock.ts";
@@ -118,4 +118,28 @@ test("subscriptions are left alone under asynchronous replication, and corrected
   expect(idle.until()).toBe(true);
   await watch.iterate();
   expect(corrections).toBe(1);
+});
+
+test.each([
+  { refusal: undefined, closes: 0 },
+  { refusal: { cause: "full", why: "sorry, too many clients already" } as const, closes: 1 },
+])("it keeps its session only while the server has room: $closes", async ({ refusal, closes }) => {
+  const { state } = living().ports.consensus() ?? {};
+  if (state === undefined) throw new Error("the fixture has one");
+  const close = mock(async () => {});
+  const status = statusOf(M1, PRIMARY);
+  const watch = new SubscriptionWatch({
+    ...ownMember({ state }),
+    catalog: {
+      sampleSubscriptions: async () => [],
+      makeSubscriptionsSynchronous: async () => [],
+      slotHolders: async () => [],
+      dropSlots: async () => err("none is left"),
+      logTail: async () => [],
+      close,
+    },
+    status: () => ({ ...status, checks: refusal && { ...status.checks, refusal } }) as typeof status,
+  });
+  await watch.iterate();
+  expect(close).toHaveBeenCalledTimes(closes);
 });
