@@ -9,6 +9,8 @@ import type { Member } from "../../cluster/member.ts";
 import { acceptsSessions, type MemberStatus } from "../../cluster/observation.ts";
 import { READ_SETTINGS } from "../../cluster/parameters/calls.ts";
 import { SHARED_PRELOAD_LIBRARIES } from "../../cluster/parameters/check-parameters.ts";
+import { isStandbyLimit } from "../../cluster/parameters/parameter-rules.ts";
+import type { ServerSetting } from "../../cluster/parameters/server-settings.ts";
 import { isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { pendingCancelHoldOf } from "../failover/describe-cancel-hold.ts";
 import { OBSTACLE_POLL_MS } from "../failover/switchover-target.ts";
@@ -43,15 +45,27 @@ export async function awaitPendingRestartReports(
     if (!(await awaitStatus(id, ({ spec }) => (spec?.generation ?? 0) >= generation))) return false;
     const answer = await ports.ask(id, READ_SETTINGS, { names: [] });
     if (!answer.ok) return false;
-    const pending = answer.value.settings.filter((each) => each.pendingRestart).map(({ name }) => name);
+    const pending = answer.value.settings.filter((each) => each.pendingRestart);
     return awaitStatus(id, (status) => {
       // The server does not know of a restart that guacamole's own module waits for.
       const own = pendingCancelHoldOf(snapshot.state, status) === undefined ? [] : [SHARED_PRELOAD_LIBRARIES];
-      return isSameSet(status.pendingRestart ?? [], [...new Set([...pending, ...own])]);
+      const names = new Set([...pending.map(({ name }) => name), ...own]);
+      return (
+        isSameSet(status.pendingRestart ?? [], [...names]) &&
+        pending.every((each) => isLimitReported(status, each))
+      );
     });
   };
   const areCurrent = await Promise.all(members.map(awaitReport));
   return members.filter((_, at) => !areCurrent[at]).map(({ name }) => name);
+}
+
+/**
+ * A limit that was pending before keeps its name in the status when it gets another value. But that value
+ * decides which members restart, and in which order.
+ */
+function isLimitReported({ limits }: MemberStatus, { name, wanted }: ServerSetting): boolean {
+  return wanted == null || limits === undefined || !isStandbyLimit(name) || limits[name].wanted === wanted;
 }
 
 function isSameSet(left: readonly string[], right: readonly string[]): boolean {

@@ -26,6 +26,11 @@ export interface ServerSetting {
   readonly source: string;
   readonly sourceFile: string | null;
   readonly pendingRestart: boolean;
+  /**
+   * For a standby limit, such as `max_connections`, the value in the configuration files. It is null for other
+   * parameters, and absent from a member of the previous release.
+   */
+  readonly wanted?: number | null;
   /** For `max_prepared_transactions`, the number of prepared transactions. It is null for other parameters. */
   readonly inUse: number | null;
   readonly description: string;

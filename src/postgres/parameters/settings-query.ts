@@ -45,6 +45,9 @@ const VALUE_IN_CONFIG_FILES_SQL = `(
     SELECT file.setting FROM pg_file_settings AS file WHERE lower(file.name) = pg_settings.name ORDER BY seqno DESC LIMIT 1
   ), pg_settings.boot_val) AS value)`;
 
+/** An SQL expression for the `pg_settings` row of a standby limit: the value that a restart would give it. */
+const WANTED_LIMIT = `(CASE WHEN pending_restart OR source = 'command line' THEN ${VALUE_IN_CONFIG_FILES_SQL} ELSE setting END)::bigint`;
+
 /**
  * An SQL condition on a row of `pg_settings`: it is `shared_preload_libraries`, and the supervisor has passed the
  * value of the files on the command line, together with its own module.
@@ -135,6 +138,7 @@ export const SETTINGS_QUERY = `
         'min', min_val, 'max', max_val, 'choices', enumvals, 'source', ${SETTING_SOURCE_SQL},
         'sourceFile', CASE WHEN ${IS_WAL_KEEP_RAISED} THEN (SELECT sourcefile ${FROM_CONFIGURED_WAL_KEEP_LINE})
           WHEN ${IS_PRELOAD_PASSED_ON} THEN (SELECT file.sourcefile ${FROM_PRELOAD_LINE}) ELSE sourcefile END,
+        'wanted', CASE WHEN name IN (${STANDBY_LIMITS.map((name) => `'${name}'`).join(", ")}) THEN ${WANTED_LIMIT} END,
         'pendingRestart', ${IS_PENDING_RESTART}, 'inUse', ${PREPARED_COUNT}, 'description', coalesce(short_desc, '')) ORDER BY lower(name)), '[]')
       FROM pg_settings, asked
       WHERE is_all OR lower(name) = ANY (names) OR pending_restart
@@ -213,7 +217,7 @@ export const SERVER_CHECK_QUERY = `
     ${ARCHIVE_FAILURE} AS "archiveFailure",
     (SELECT json_object_agg(name, json_strip_nulls(json_build_object(
         'running', setting::bigint,
-        'wanted', (CASE WHEN pending_restart OR source = 'command line' THEN ${VALUE_IN_CONFIG_FILES_SQL} ELSE setting END)::bigint,
+        'wanted', ${WANTED_LIMIT},
         'inUse', nullif(${PREPARED_COUNT}, 0))))
       FROM pg_settings WHERE name IN (SELECT json_array_elements_text($1::text::json))) AS limits`;
 

@@ -7,7 +7,13 @@ import { ok } from "../../../../src/base/result.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Command } from "../../../../src/cluster/command.ts";
 import { closeOperation } from "../../../../src/cluster/history/operations.ts";
-import type { MemberStatus, PostgresStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
+import type {
+  MemberStatus,
+  PostgresStatus,
+  SharedLimitValues,
+  StandbyStatus,
+} from "../../../../src/cluster/observation.ts";
+import { STANDBY_LIMITS } from "../../../../src/cluster/parameters/parameter-rules.ts";
 import { operationStateOf } from "../../../../src/console/history/operation-state.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
 import { wording } from "../../../support/wording/wording.ts";
@@ -144,6 +150,21 @@ describe("POST /v1/restart", () => {
     expect((await ask(lagging([], ["shared_buffers"]), "/restart", body)).status).toBe(202);
     expect((await ask(lagging([], ["shared_buffers"]), "/members/m2/restart", body)).status).toBe(202);
     expect(await codeOf(lagging(["shared_buffers"], []), "/restart", body)).toEqual([409, "not-pending"]);
+  });
+
+  test("with onlyIfPending, waits for the new value of a limit that was pending before", async () => {
+    const fake = living(["max_connections"]);
+    const settings = [{ ...CONNECTIONS, name: "max_connections", pendingRestart: true, wanted: 310 }];
+    fake.hosts["read-settings"] = (id) => ok({ settings: id === M2 ? settings : [], ...NO_FINDINGS });
+    const { status } = defined(fake.observations.get(M2), "m2 has reported");
+    const report = (wanted: number) => {
+      const limits = Object.fromEntries(STANDBY_LIMITS.map((name) => [name, { running: 300, wanted }]));
+      fake.observations.set(M2, observed({ ...status, limits: limits as SharedLimitValues }));
+    };
+    report(100);
+    Object.assign(fake.ports, { clock: pollingClock(() => report(310)) });
+    expect((await ask(fake, "/restart", { onlyIfPending: true })).status).toBe(202);
+    expect(fake.observations.get(M2)?.status.limits?.max_connections.wanted).toBe(310);
   });
 
   test("with onlyIfPending, says to retry while a member has not applied the spec", async () => {
