@@ -26,14 +26,15 @@ test.skipIf(noPgBouncer !== null)(
     ];
     const { exitCode, stdout, stderr } = await demo({}, ...options);
     const printed = (name: string) => new RegExp(`^ {2}${name} +(.+)$`, "m").exec(stdout)?.[1] ?? "";
+    const [, uri = "", password = ""] = /^(\S+) \(password (\S+)\)$/.exec(printed("pooler")) ?? [];
     try {
       expect(stderr).toBe("");
       expect(stdout).toMatch(
         /^demo: failovers=2 .* lost=0 rejoined=2 switchover_errors=0 switchover_wait_ms=\d+$/m,
       );
       expect(exitCode).toBe(0);
-      const psql = [join(binDirectory, "psql"), "-XAtc", "SELECT pg_is_in_recovery()", printed("pooler")];
-      const asked = Bun.spawnSync(psql, { env: bareEnvironment() });
+      const psql = [join(binDirectory, "psql"), "-XAtc", "SELECT pg_is_in_recovery()", uri];
+      const asked = Bun.spawnSync(psql, { env: { ...bareEnvironment(), PGPASSWORD: password } });
       expect(`${asked.stdout}${asked.stderr}`).toBe("f\n");
       const another = Bun.spawnSync(["sh", "-c", printed(wording("new-link"))], { env: bareEnvironment() });
       for (const line of [printed("console"), another.stdout.toString()]) {
@@ -49,6 +50,6 @@ test.skipIf(noPgBouncer !== null)(
     } finally {
       Bun.spawnSync(["sh", "-c", printed(wording("stop-it-kill-sleep-rm"))]);
     }
-    expect(Bun.spawnSync([join(binDirectory, "pg_isready"), "-d", printed("pooler")]).success).toBe(false);
+    expect(Bun.spawnSync([join(binDirectory, "pg_isready"), "-d", uri]).success).toBe(false);
   },
 );
