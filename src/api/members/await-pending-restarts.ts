@@ -61,11 +61,14 @@ export async function awaitPendingRestartReports(
 }
 
 /**
- * A limit that was pending before keeps its name in the status when it gets another value. But that value
- * decides which members restart, and in which order.
+ * A limit that was pending before keeps its name in the status when it gets another value, or when the prepared
+ * transactions that needed more have ended. But these decide which members restart, and in which order.
  */
-function isLimitReported({ limits }: MemberStatus, { name, wanted }: ServerSetting): boolean {
-  return wanted == null || limits === undefined || !isStandbyLimit(name) || limits[name].wanted === wanted;
+function isLimitReported({ limits }: MemberStatus, { name, wanted, inUse }: ServerSetting): boolean {
+  if (wanted == null || limits === undefined || !isStandbyLimit(name)) return true;
+  const reported = limits[name];
+  const isTooLow = (needed: number | null | undefined) => wanted < (needed ?? 0);
+  return reported.wanted === wanted && isTooLow(reported.inUse) === isTooLow(inUse);
 }
 
 function isSameSet(left: readonly string[], right: readonly string[]): boolean {

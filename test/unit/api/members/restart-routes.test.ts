@@ -152,19 +152,25 @@ describe("POST /v1/restart", () => {
     expect(await codeOf(lagging(["shared_buffers"], []), "/restart", body)).toEqual([409, "not-pending"]);
   });
 
-  test("with onlyIfPending, waits for the new value of a limit that was pending before", async () => {
-    const fake = living(["max_connections"]);
-    const settings = [{ ...CONNECTIONS, name: "max_connections", pendingRestart: true, wanted: 310 }];
+  test.each([
+    ["value", { running: 5, wanted: 9 }],
+    ["use", { running: 5, wanted: 0, inUse: 1 }],
+  ])("with onlyIfPending, waits for the present %s of a limit that was pending before", async (_, stale) => {
+    const name = "max_prepared_transactions";
+    const fake = living([name]);
+    const settings = [{ ...CONNECTIONS, name, pendingRestart: true, wanted: 0, inUse: 0 }];
     fake.hosts["read-settings"] = (id) => ok({ settings: id === M2 ? settings : [], ...NO_FINDINGS });
     const { status } = defined(fake.observations.get(M2), "m2 has reported");
-    const report = (wanted: number) => {
-      const limits = Object.fromEntries(STANDBY_LIMITS.map((name) => [name, { running: 300, wanted }]));
-      fake.observations.set(M2, observed({ ...status, limits: limits as SharedLimitValues }));
+    const others = Object.fromEntries(STANDBY_LIMITS.map((each) => [each, { running: 10, wanted: 10 }]));
+    const report = (limit: object) => {
+      const limits = { ...others, [name]: limit } as SharedLimitValues;
+      fake.observations.set(M2, observed({ ...status, limits }));
     };
-    report(100);
-    Object.assign(fake.ports, { clock: pollingClock(() => report(310)) });
+    const present = { running: 5, wanted: 0 };
+    report(stale);
+    Object.assign(fake.ports, { clock: pollingClock(() => report(present)) });
     expect((await ask(fake, "/restart", { onlyIfPending: true })).status).toBe(202);
-    expect(fake.observations.get(M2)?.status.limits?.max_connections.wanted).toBe(310);
+    expect(fake.observations.get(M2)?.status.limits?.[name]).toEqual(present);
   });
 
   test("with onlyIfPending, says to retry while a member has not applied the spec", async () => {
