@@ -63,6 +63,7 @@ describeManual(import.meta.path, {}, (part) => {
   part("both passwords of a rotation open nothing", async (story) => {
     const m1 = story.host("m1");
     await succeed(m1, "guacamole role set reports --login");
+    await succeed(m1, "guacamole database set orders --grant reports=connect");
     await succeed(m1, "echo first-password | guacamole role rotate reports --stdin");
     await succeed(m1, "guacamole role overlap reports --end");
     await succeed(m1, "echo second-password | guacamole role rotate reports --stdin");
