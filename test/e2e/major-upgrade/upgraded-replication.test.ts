@@ -92,9 +92,8 @@ class ReplicatedLife extends UpgradedLife {
     await this.seen("status names the slot and the subscription", ({ warnings, advice = [] }) => {
       const text = [...warnings, ...advice].map((each) => each.text).join("\n");
       return (
-        text.includes(
-          wording("warnings-logical-replication-slot", "changes", wording("primary-does-not-have-it")),
-        ) && text.includes(wording("has-paused-these-subscriptions", by, "news"))
+        warnings.some((each) => each.code === "slot-lost" && each.text.includes("slot changes")) &&
+        text.includes(wording("has-paused-these-subscriptions", by, "news"))
       );
     });
     await this.until("the slot counts as lost", async () =>
