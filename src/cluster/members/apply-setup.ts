@@ -117,7 +117,9 @@ export function raiseFeatureLevel(
     `the log is of feature level ${change.level}; this binary understands up to ${FEATURE_LEVEL} (upgrade it)`,
   );
   if (change.level <= state.featureLevel) return refuse(state, "feature-level-reached");
-  const raised = storePoolMode({ ...state, featureLevel: change.level }, command);
+  const next = { ...state, featureLevel: change.level };
+  // Only a migration brings a lower level. It cannot do this in a step, because the spec gets a new generation.
+  const raised = state.featureLevel < 11 ? storePoolMode(next, command) : accept(next);
   const levelEvent = event(command, "cluster.feature-level", { level: change.level });
   return { ...raised, events: [levelEvent, ...raised.events] };
 }

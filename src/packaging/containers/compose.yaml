@@ -5,7 +5,7 @@
 
 # It only holds a pair's network, which would otherwise end with each restart of the container that has it.
 x-network: &network
-  image: ${GUACAMOLE_IMAGE:-guacamole:0.9.0}-sidecar
+  image: ${GUACAMOLE_IMAGE:-guacamole:0.10.0}-sidecar
   entrypoint: [sleep, infinity]
   init: true
   user: "999:999"
@@ -13,7 +13,7 @@ x-network: &network
   restart: always
 
 x-postgres: &postgres
-  image: ${GUACAMOLE_IMAGE:-guacamole:0.9.0}-postgres
+  image: ${GUACAMOLE_IMAGE:-guacamole:0.10.0}-postgres
   user: "999:999"
   read_only: true
   tmpfs: [/tmp]
@@ -29,7 +29,7 @@ x-postgres: &postgres
     - --stop-seconds=110
 
 x-member: &member
-  image: ${GUACAMOLE_IMAGE:-guacamole:0.9.0}-sidecar
+  image: ${GUACAMOLE_IMAGE:-guacamole:0.10.0}-sidecar
   user: "999:999"
   read_only: true
   tmpfs: [/tmp]

@@ -1,6 +1,6 @@
 # A .deb or .rpm file on the control machine. Empty: guacamole_package comes from the host's repositories.
 guacamole_package_file: ""
-# With a version, such as guacamole=0.9.0 for apt or guacamole-0.9.0 for dnf, an older installation is upgraded.
+# With a version, such as guacamole=0.10.0 for apt or guacamole-0.10.0 for dnf, an older installation is upgraded.
 guacamole_package: guacamole
 # PostgreSQL's major version, which the role installs and sets in bin-dir. Empty: the version that the package depends on.
 guacamole_postgres_major: ""
