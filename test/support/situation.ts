@@ -19,13 +19,22 @@ import {
   type SyncStandbys,
 } from "../../src/cluster/safety/epoch-state.ts";
 import { renderSynchronousStandbyNames } from "../../src/cluster/safety/synchronous-standby-names.ts";
-import { DEFAULT_SPEC } from "../../src/cluster/spec/spec.ts";
+import { type ClusterSpec, NEW_CLUSTER_SPEC, TIMING_PROFILES } from "../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../src/cluster/state.ts";
 import type { ClusterView } from "../../src/decision/cluster-view.ts";
 import type { MemberView } from "../../src/decision/member-view.ts";
 
 export const SYSTEM = "7000000000000000001";
 export const NOW_MS = 100_000;
+
+/** The rules of a new cluster, with a heartbeat timeout of one second. */
+export const SHORT_SPEC: ClusterSpec = {
+  ...NEW_CLUSTER_SPEC,
+  timing: { ...NEW_CLUSTER_SPEC.timing, suspectMs: 1_000 },
+};
+
+/** The rules of `--timing lan`. They are only for a test whose subject is that profile. */
+export const LAN_SPEC: ClusterSpec = { ...NEW_CLUSTER_SPEC, timing: TIMING_PROFILES.lan };
 
 export function id(name: string): MemberId {
   return `00000000-0000-4000-8000-${name.slice(1).padStart(12, "0")}` as MemberId;
@@ -76,7 +85,7 @@ export function clusterState(extra: Partial<ClusterState> = {}): ClusterState {
     name: "test",
     featureLevel: FEATURE_LEVEL,
     generation: 1 as Generation,
-    spec: DEFAULT_SPEC,
+    spec: SHORT_SPEC,
     authority: { certificatePem: "", privateKeyPem: "" },
     members: [member("m1"), member("m2"), member("m3")],
     tokens: [],

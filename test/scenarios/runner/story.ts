@@ -5,14 +5,14 @@
 import type { MemberId } from "../../../src/base/ids.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
-import { DEFAULT_SPEC, type Durability } from "../../../src/cluster/spec/spec.ts";
+import type { Durability } from "../../../src/cluster/spec/spec.ts";
 import { Group } from "../../simulation/control-plane/group.ts";
 import { type Host, isAlive, losePower } from "../../simulation/control-plane/host.ts";
 import { Invariants } from "../../simulation/control-plane/invariants.ts";
 import { MemberProcess } from "../../simulation/control-plane/member-process.ts";
 import { afterEvent } from "../../simulation/control-plane/simulation.ts";
 import { FIRST_AUTHORITY, World } from "../../simulation/control-plane/world.ts";
-import { clusterState, id, member } from "../../support/situation.ts";
+import { clusterState, id, member, SHORT_SPEC } from "../../support/situation.ts";
 import { Narrator } from "./narrator.ts";
 
 const TICK_MS = 10;
@@ -47,7 +47,7 @@ export class Story {
       initialization: null,
       reign: null,
       systemIdentifier: null,
-      spec: { ...DEFAULT_SPEC, durability },
+      spec: { ...SHORT_SPEC, durability },
     });
     this.world = new World(null, state, "none", "all");
     this.#invariants = new Invariants(this.world);

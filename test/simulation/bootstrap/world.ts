@@ -17,7 +17,7 @@ import type { Change, Command } from "../../../src/cluster/command.ts";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import type { Member } from "../../../src/cluster/member.ts";
 import { DEFAULT_TAGS } from "../../../src/cluster/member.ts";
-import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
+import { NEW_CLUSTER_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { SeededRandom } from "../../support/seeded-random.ts";
 
@@ -178,7 +178,7 @@ export class FoundingWorld {
       kind: "form",
       clusterId: group.clusterId,
       name: "orders",
-      spec: DEFAULT_SPEC,
+      spec: NEW_CLUSTER_SPEC,
       authority: { certificatePem: "", privateKeyPem: "" },
       member,
       token: { id: "t", secretHash: "", scope: "admin", createdAtMs: 0 },

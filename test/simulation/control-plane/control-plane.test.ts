@@ -19,6 +19,7 @@ test.each<Theme>([
   "shut",
   "losses",
   "patient",
+  "lan",
   "local-faults",
 ])("F1 to F10 in histories with a theme: %s", (theme) => {
   let failovers = 0;

@@ -12,8 +12,8 @@ import type { ConfigTarget } from "../../../src/cluster/consensus.ts";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import { DEFAULT_TAGS } from "../../../src/cluster/member.ts";
 import type { SourceProbeResult } from "../../../src/cluster/site/source-facts.ts";
-import type { Upstreams } from "../../../src/cluster/spec/spec.ts";
-import { NEW_CLUSTER_SPEC } from "../../../src/cluster/spec/spec.ts";
+import type { Timing, Upstreams } from "../../../src/cluster/spec/spec.ts";
+import { NEW_CLUSTER_SPEC, TIMING_PROFILES } from "../../../src/cluster/spec/spec.ts";
 import { type ClusterState, memberById } from "../../../src/cluster/state.ts";
 import { peersOf } from "../../../src/consensus/peer-list.ts";
 import { clusterState, id, member } from "../../support/situation.ts";
@@ -58,6 +58,7 @@ const REPLAY_PACE = 6;
  * snapshot. `backups`: members are cloned from backups. `poolers`: each host has one, with clients. `sites`: it is one of two (`test/simulation/sites`).
  * `major`: it changes to another major of PostgreSQL (`test/simulation/major-upgrade`). `shut`: long transactions keep sessions out of standbys.
  * `kept`: servers keep little WAL unless their members raise that, and slots have horizons. `clean-stops`: hosts are shut down in order.
+ * `patient`: the heartbeat timeout is as long as in a new cluster. `lan`: the cluster has `--timing lan`, and all others have the rules of a new cluster.
  */
 export type Theme =
   | "all"
@@ -87,6 +88,7 @@ export type Theme =
   | "sites"
   | "major"
   | "patient"
+  | "lan"
   | "local-faults"
   | "clean-stops"
   | "losses";
@@ -106,23 +108,31 @@ function firstLevel(seed: number): number {
   return seed % 10 === 5 ? FEATURE_LEVEL - 1 : FEATURE_LEVEL;
 }
 
-const LEASE_MS = 3_000;
+/**
+ * A history lasts about half a minute, so its heartbeat timeout is short. This is the shortest one with which an isolated primary still
+ * disconnects its clients before a successor serves, as it does in a new cluster.
+ */
+const HEARTBEAT_TIMEOUT_MS = 2_300;
+/** This is shorter than the profile's own lease, so that more faults outlast it. */
+const LAN_LEASE_MS = 3_000;
+
+function timingOf(theme: Theme): Timing {
+  if (theme === "lan") return { ...TIMING_PROFILES.lan, leaseMs: LAN_LEASE_MS };
+  const { timing } = NEW_CLUSTER_SPEC;
+  const hasFullTimeout = theme === "patient" || theme === "local-faults" || theme === "clean-stops";
+  return hasFullTimeout ? timing : { ...timing, suspectMs: HEARTBEAT_TIMEOUT_MS };
+}
 
 /** What is agreed when a history begins. */
 export function firstState(seed: number, size: number, theme: Theme): ClusterState {
-  const plain = clusterState().spec;
-  // Shorter than usual, so that more of what befalls a host outlasts it.
-  const spec =
-    theme === "patient" || theme === "local-faults" || theme === "clean-stops"
-      ? NEW_CLUSTER_SPEC
-      : { ...plain, timing: { ...plain.timing, leaseMs: LEASE_MS } };
   const isLeased = theme === "leased" || seed % 3 === 1;
   const hasArchive = theme === "cascades" || theme === "backups" || (theme === "short-wal" && seed % 2 === 1);
   const postgres = { postgres: { parameters: { cluster: { restore_command: "archive" } } } };
   return clusterState({
     authority: FIRST_AUTHORITY,
     spec: {
-      ...spec,
+      ...NEW_CLUSTER_SPEC,
+      timing: timingOf(theme),
       ...(isLeased ? { durability: { mode: "async", maxLagBytes: 1_000_000 } } : {}),
       ...(hasArchive ? postgres : {}),
       ...(theme === "backups" ? { backups: { cloneFrom: "backup" } } : {}),

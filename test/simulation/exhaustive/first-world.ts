@@ -1,7 +1,7 @@
 /** Builds the world in which a search begins: m1 is the primary of epoch 1, and every standby streams and has all WAL. */
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import { DEFAULT_TAGS } from "../../../src/cluster/member.ts";
-import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
+import { NEW_CLUSTER_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { clusterState, cohort, member, promises, reign, timeline } from "../../support/situation.ts";
 import { canonical } from "./canonical.ts";
@@ -36,7 +36,7 @@ function firstState({
     featureLevel: FEATURE_LEVEL,
     members: [...dataMembers, ...witnesses],
     spec: {
-      ...DEFAULT_SPEC,
+      ...NEW_CLUSTER_SPEC,
       durability: {
         mode: "quorum",
         synchronousStandbys: k,

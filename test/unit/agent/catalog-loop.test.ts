@@ -24,9 +24,9 @@ import type {
 } from "../../../src/cluster/roles/catalog.ts";
 import type { DeclaredChanges } from "../../../src/cluster/roles/declared.ts";
 import { changedDeclaration } from "../../../src/cluster/roles/declared.ts";
-import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import { ownMember } from "../../support/own-member.ts";
 import { BLANK, carriedOut, NEW_DATABASE, NOTHING_INSIDE } from "../../support/roles/catalog-model.ts";
+import { SHORT_SPEC } from "../../support/situation.ts";
 import { wording } from "../../support/wording/wording.ts";
 import { createFake, M1, M2, PRIMARY, reignOf, STANDBY, stateOf, statusOf } from "../api/fixture.ts";
 
@@ -434,7 +434,7 @@ describe("a drop that was carried out", () => {
 
 test("a rollback repeats no drop of a database or an extension", () => {
   const specOf = (databases: NonNullable<DeclaredChanges["databases"]>) => ({
-    ...DEFAULT_SPEC,
+    ...SHORT_SPEC,
     declared: changedDeclaration(undefined, { databases }, 1) ?? { revision: 1 },
   });
   const gone = { isAbsent: true } as const;

@@ -62,14 +62,14 @@ test("a quiet stream of a member that is heard costs nothing", () => {
 });
 
 test("without that member the port is asked, and its answers suffice", () => {
-  expect(played(() => ({ isHeard: false }))).toEqual({ asked: 650 });
+  expect(played(() => ({ isHeard: false }))).toEqual({ asked: 700 });
 });
 
 test.each([false, true])(
   "a dead host is silent within a second, and its stream stays (no session: %p)",
   (isShut) => {
     const first = played(() => ({ isHeard: false, answers: false, isShut }));
-    expect(first).toEqual({ asked: 650, silent: 900, unfed: 2_000, over: 2_000 });
+    expect(first).toEqual({ asked: 700, silent: 900, unfed: 2_000, over: 2_000 });
   },
 );
 
@@ -106,7 +106,7 @@ const HOUR_MS = 3_600_000;
 const SMALL_ONLY = { isHeard: false, answersAtFullSize: false };
 
 test("answers of full size keep a quiet stream alive for hours", () => {
-  expect(played(() => ({ isHeard: false }), 2 * HOUR_MS)).toEqual({ asked: 650 });
+  expect(played(() => ({ isHeard: false }), 2 * HOUR_MS)).toEqual({ asked: 700 });
 });
 
 test.each([false, true])(
@@ -121,12 +121,12 @@ test.each([false, true])(
 
 test("three failed probes of full size in a row do no harm", () => {
   const at = (nowMs: number) => ({ isHeard: false, answersAtFullSize: nowMs % 60_000 > 16_000 });
-  expect(played(at, 600_000)).toEqual({ asked: 650 });
+  expect(played(at, 600_000)).toEqual({ asked: 700 });
 });
 
 test("whatever arrives on the stream renews the time of small answers", () => {
   const at = (nowMs: number) => ({ ...SMALL_ONLY, arrivedAtMs: nowMs - (nowMs % 20_000) });
-  expect(played(at, 600_000)).toEqual({ asked: 650 });
+  expect(played(at, 600_000)).toEqual({ asked: 700 });
 });
 
 test("small answers suffice for a server at another site", () => {

@@ -33,11 +33,11 @@ import type {
 import type { MachineFacts } from "../../../src/cluster/parameters/machine-facts.ts";
 import type { ServerSetting, ServerSettings } from "../../../src/cluster/parameters/server-settings.ts";
 import type { EpochState } from "../../../src/cluster/safety/epoch-state.ts";
-import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { hostFactsOf } from "../../support/adopt/host-facts.ts";
 import { AnswerCheck } from "../../support/openapi-answers.ts";
 import type { OpenApi } from "../../support/openapi-requests.ts";
+import { SHORT_SPEC } from "../../support/situation.ts";
 
 /** A member and a cluster as the API sees them, without anything real behind them. */
 
@@ -76,7 +76,7 @@ export function stateOf(over: Partial<ClusterState> = {}): ClusterState {
     name: "orders",
     featureLevel: FEATURE_LEVEL,
     generation: 1 as Generation,
-    spec: DEFAULT_SPEC,
+    spec: SHORT_SPEC,
     authority: {
       certificatePem: AUTHORITY_PEM,
       privateKeyPem: "PRIVATE-KEY-NEVER-SHOWN",

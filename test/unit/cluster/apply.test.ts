@@ -5,10 +5,19 @@ import type { ClusterId } from "../../../src/base/ids.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Change, Command } from "../../../src/cluster/command.ts";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
-import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { refusalOf, stateAfter } from "../../support/applied-commands.ts";
-import { clusterState, cohort, epoch, id, lsn, member, reign, timeline } from "../../support/situation.ts";
+import {
+  clusterState,
+  cohort,
+  epoch,
+  id,
+  lsn,
+  member,
+  reign,
+  SHORT_SPEC,
+  timeline,
+} from "../../support/situation.ts";
 
 const FENCE = { reason: "postmaster-died", preferredId: null, fencedAtWallMs: 0 };
 const FENCED = clusterState({ reign: reign({ fence: FENCE }) });
@@ -25,7 +34,7 @@ const form: Change = {
   kind: "form",
   clusterId: "00000000-0000-4000-8000-00000000c1c1" as ClusterId,
   name: "test",
-  spec: DEFAULT_SPEC,
+  spec: SHORT_SPEC,
   authority: { certificatePem: "", privateKeyPem: "" },
   member: member("m1", { data: "none" }),
   token: { id: "t", secretHash: "h", scope: "admin", createdAtMs: 0 },

@@ -1,7 +1,6 @@
 /** What a leader holds back, and why, is explained with what only the leader has seen. */
 import { expect, test } from "bun:test";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
-import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import { predictLoss } from "../../../src/decision/failover/prediction.ts";
 import {
   clusterState,
@@ -11,12 +10,13 @@ import {
   NOW_MS,
   pledgedStandby,
   reign,
+  SHORT_SPEC,
 } from "../../support/situation.ts";
 
 test("a primary that died before its host was lost: the commits that its standbys lack are still offered as a loss", () => {
   const fence = { reason: "postmaster-died", preferredId: null, fencedAtWallMs: NOW_MS } as const;
   const state = clusterState({
-    spec: { ...DEFAULT_SPEC, durability: { mode: "async", maxLagBytes: 50 } },
+    spec: { ...SHORT_SPEC, durability: { mode: "async", maxLagBytes: 50 } },
     reign: reign({ cohort: { standbyIds: [], k: 0, isLeased: true }, fence }),
   });
   const seen = { m2: { postgres: pledgedStandby(100) }, m3: { postgres: pledgedStandby(90) } };

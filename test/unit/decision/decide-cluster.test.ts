@@ -1,7 +1,6 @@
 import { expect, test } from "bun:test";
 import { type PrimaryStatus, REPLAYING_OWN_WAL } from "../../../src/cluster/observation.ts";
 import type { Fence } from "../../../src/cluster/safety/epoch-state.ts";
-import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { Operation } from "../../../src/cluster/state.ts";
 import type { ClusterDecision } from "../../../src/decision/cluster-decision.ts";
 import type { ClusterView } from "../../../src/decision/cluster-view.ts";
@@ -12,6 +11,7 @@ import {
   cohort,
   epoch,
   id,
+  LAN_SPEC,
   lsn,
   member,
   NOW_MS,
@@ -19,6 +19,7 @@ import {
   primary,
   promises,
   reign,
+  SHORT_SPEC,
   standby,
   standbyName,
   timeline,
@@ -170,8 +171,8 @@ const table: readonly (readonly [string, ClusterView, string])[] = [
     "fence 1 member-lost",
   ],
   [
-    "is quicker when the connections broke and every standby lost its stream",
-    clusterView(clusterState(), {
+    "is quicker with `lan` when the connections broke and every standby lost its stream",
+    clusterView(clusterState({ spec: LAN_SPEC }), {
       m1: { ...healthy.m1, silentMs: 160, isConnected: false },
       m2: { postgres: lost },
       m3: { postgres: lost },
@@ -567,7 +568,7 @@ const table: readonly (readonly [string, ClusterView, string])[] = [
     clusterView(
       clusterState({
         spec: {
-          ...DEFAULT_SPEC,
+          ...SHORT_SPEC,
           durability: { mode: "quorum", synchronousStandbys: 1, onQuorumLoss: "degrade" },
         },
         reign: reign({ cohort: cohort(1, "m3"), inheritedRules: [cohort(1, "m1", "m3")] }),

@@ -1,12 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { ManagedSettings } from "../../../src/cluster/managed-settings.ts";
 import { type PostgresStatus, REPLAYING_OWN_WAL } from "../../../src/cluster/observation.ts";
-import {
-  type ClusterSpec,
-  DEFAULT_FAILOVER,
-  DEFAULT_SPEC,
-  NEW_CLUSTER_SPEC,
-} from "../../../src/cluster/spec/spec.ts";
+import { type ClusterSpec, DEFAULT_FAILOVER, NEW_CLUSTER_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { decideMember } from "../../../src/decision/decide-member.ts";
 import { primarySettings } from "../../../src/decision/desired-settings.ts";
@@ -32,6 +27,7 @@ import {
   primary,
   promises,
   reign,
+  SHORT_SPEC,
   SYSTEM,
   standby,
   standbyName,
@@ -42,7 +38,7 @@ import { recorded } from "../../support/wording/outputs.ts";
 const hashSettings = (settings: ManagedSettings) => JSON.stringify(settings);
 const LOCAL = { listenAddresses: "127.0.0.1", port: 5432, socketDirectory: "/tmp" };
 const REFUSES_STALE_READS: ClusterSpec = {
-  ...DEFAULT_SPEC,
+  ...SHORT_SPEC,
   durability: { mode: "quorum", synchronousStandbys: 1, onQuorumLoss: "block", staleReads: "refuse" },
 };
 const FENCE = { reason: "postmaster-died", preferredId: null, fencedAtWallMs: 0 };
@@ -136,7 +132,7 @@ function stopped(k: number, ...names: readonly string[]): ClusterState {
 const fenced = clusterState({ reign: reign({ fence: FENCE }) });
 const fencedToComeBack = clusterState({
   reign: reign({ fence: { ...FENCE, reason: "postmaster-died" } }),
-  spec: { ...DEFAULT_SPEC, failover: { ...DEFAULT_FAILOVER, onCrash: "restart" } },
+  spec: { ...SHORT_SPEC, failover: { ...DEFAULT_FAILOVER, onCrash: "restart" } },
 });
 const m2Reigns = clusterState({
   reign: reign({
@@ -1159,7 +1155,7 @@ test("a standby that a restart would cure is stopped, unless that ends a pause o
   expect(reasonOf(standby(), clusterState(), beside(standby()))).toBe("restarting-sick");
   expect(reasonOf(standby(), clusterState(), beside(STOPPED))).toBe("streaming");
   const delayed = clusterState({
-    spec: { ...DEFAULT_SPEC, replication: { delays: { m2: { ms: 60_000 } } } },
+    spec: { ...SHORT_SPEC, replication: { delays: { m2: { ms: 60_000 } } } },
     reign: reign({ cohort: cohort(1, "m3") }),
   });
   expect(reasonOf({ kind: "starting", detail: "ENOENT" }, delayed)).toBe("starting");

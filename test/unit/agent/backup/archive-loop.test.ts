@@ -5,10 +5,17 @@ import type { SupervisorPort } from "../../../../src/agent/ports.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
 import type { ArchiverReport, RecordedArchive } from "../../../../src/cluster/backup/archive.ts";
 import type { StandbyClusterState } from "../../../../src/cluster/site/standby-cluster.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { answering } from "../../../support/answering.ts";
 import { ownMember } from "../../../support/own-member.ts";
-import { clusterState, id, observation, primary, standby, timeline } from "../../../support/situation.ts";
+import {
+  clusterState,
+  id,
+  observation,
+  primary,
+  SHORT_SPEC,
+  standby,
+  timeline,
+} from "../../../support/situation.ts";
 
 const OWN_WAL = "000000020000000000000007";
 const ARCHIVER = { segmentBytes: 2 ** 24, tablespaceMark: "" } as ArchiverReport;
@@ -58,7 +65,7 @@ test("a supervisor that does not say what it knows is told only of an archive th
 
 test("a file that differs in the archive keeps its own gap open, and no later one", async () => {
   const wal = (number: number) => `00000002${String(number).padStart(16, "0")}`;
-  const spec = { ...DEFAULT_SPEC, postgres: { parameters: { cluster: { restore_command: "cp /a/%f %p" } } } };
+  const spec = { ...SHORT_SPEC, postgres: { parameters: { cluster: { restore_command: "cp /a/%f %p" } } } };
   const state = clusterState({ spec });
   const observations = new Map();
   let unarchived: readonly string[] = [];

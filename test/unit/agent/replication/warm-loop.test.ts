@@ -4,11 +4,10 @@ import { HotBlocksLoop } from "../../../../src/agent/replication/hot-blocks-loop
 import { WarmLoop } from "../../../../src/agent/replication/warm-loop.ts";
 import { ok } from "../../../../src/base/result.ts";
 import type { AdjacentBlocks, FileRange } from "../../../../src/cluster/replication/hot-blocks.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
-import { clusterState, id, member, primary, reign, standby } from "../../../support/situation.ts";
+import { clusterState, id, member, primary, reign, SHORT_SPEC, standby } from "../../../support/situation.ts";
 
 const BLOCK = 8_192;
-const STATE = clusterState({ spec: { ...DEFAULT_SPEC, cache: { warmStandbys: true } } });
+const STATE = clusterState({ spec: { ...SHORT_SPEC, cache: { warmStandbys: true } } });
 
 /** Each file has three blocks, one in each tier. */
 function world(fileCount: number, roomBytes = Infinity) {

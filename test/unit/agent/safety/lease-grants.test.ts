@@ -94,17 +94,17 @@ class Leader {
   }
 }
 
-const GRANT = { epoch: epoch(1), stampMs: 500, durationMs: 4_000 };
+const GRANT = { epoch: epoch(1), stampMs: 500, durationMs: 6_000 };
 
 test("a stamp is returned after a quorum has confirmed the leader, and the time starts then", async () => {
   const leader = new Leader();
   leader.consider();
   expect(leader.calls).toEqual([]);
-  expect(leader.untilMs).toBe(LEADING_SINCE_MS + 4_080);
+  expect(leader.untilMs).toBe(LEADING_SINCE_MS + 6_120);
   leader.nowMs = 10_040;
   await leader.confirm();
   expect(leader.calls).toEqual([[id("m1"), "grant-lease", GRANT]]);
-  expect(leader.untilMs).toBe(10_040 + 4_080);
+  expect(leader.untilMs).toBe(10_040 + 6_120);
 });
 
 test("F6: a stamp that arrives during the confirmation needs one of its own", async () => {
@@ -170,7 +170,7 @@ test.each([
   leader.consider();
   await happen(leader);
   expect(leader.calls).toEqual([]);
-  expect(leader.untilMs).toBe(LEADING_SINCE_MS + 4_080);
+  expect(leader.untilMs).toBe(LEADING_SINCE_MS + 6_120);
 });
 
 test("no lease is granted for a status from before this leader, or where none is needed", () => {
@@ -231,7 +231,7 @@ test("F6: a grant counts although its call has failed, because it may have arriv
   leader.isCallLost = true;
   leader.consider();
   await leader.confirm();
-  expect(leader.untilMs).toBe(10_000 + 4_080);
+  expect(leader.untilMs).toBe(10_000 + 6_120);
   expect(leader.logged).toEqual([["lease.grant-lost", { epoch: 1, error: "Error: no answer" }]]);
 });
 
@@ -240,7 +240,7 @@ test("a member that has lost the lead forgets its grants", async () => {
   leader.consider();
   await leader.confirm();
   leader.grants.forget();
-  expect(leader.untilMs).toBe(LEADING_SINCE_MS + 4_080);
+  expect(leader.untilMs).toBe(LEADING_SINCE_MS + 6_120);
   leader.consider();
   expect(leader.barriers).toHaveLength(2);
 });

@@ -7,9 +7,9 @@ import { apply } from "../../../../src/cluster/apply.ts";
 import type { RestoreRequest } from "../../../../src/cluster/backup/restore.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import { findBlockingOperation } from "../../../../src/cluster/history/admit.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { Operation } from "../../../../src/cluster/state.ts";
 import { decideHostOperationUpdate } from "../../../../src/decision/backup/follow-host-operation.ts";
+import { SHORT_SPEC } from "../../../support/situation.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import {
   ADMIN,
@@ -43,7 +43,7 @@ const REPORT = {
 function cluster() {
   const fake = createFake({ clock: { ...pollingClock(), wallMs: () => NOW_MS } });
   const spec = {
-    ...DEFAULT_SPEC,
+    ...SHORT_SPEC,
     postgres: { parameters: { cluster: { restore_command: "KEY=hunter2 fetch %f %p" } } },
   };
   fake.state = stateOf({

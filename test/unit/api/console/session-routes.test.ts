@@ -23,10 +23,10 @@ import type { ClusterId } from "../../../../src/base/ids.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import { SIGNED_OUT_PER_CALLER_MAX } from "../../../../src/cluster/console/signed-out.ts";
 import { textWithoutSecrets } from "../../../../src/cluster/monitoring/without-secrets.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { LocalIssuer } from "../../../support/identity/local-issuer.ts";
 import { operationsOf } from "../../../support/openapi-requests.ts";
+import { SHORT_SPEC } from "../../../support/situation.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import {
   ADMIN,
@@ -366,7 +366,7 @@ describe("a session", () => {
     } as const;
     const accept = (blocked: readonly string[]) =>
       change({
-        spec: { ...DEFAULT_SPEC, identity: { providers: [], clientCertificates: { ...rules, blocked } } },
+        spec: { ...SHORT_SPEC, identity: { providers: [], clientCertificates: { ...rules, blocked } } },
       });
     const attributes = { cn: ["ann"], o: [], ou: [], email: [], dns: [], uri: [], sha256: ["ab"] };
     const notAfterMs = START_MS + 60 * MINUTE_MS;

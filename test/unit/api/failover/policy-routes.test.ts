@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import type { PausesDocument, TopologyDocument } from "../../../../src/api/failover/policy-documents.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
-import { DEFAULT_SPEC, NEW_CLUSTER_CACHE } from "../../../../src/cluster/spec/spec.ts";
-import { reign, standby } from "../../../support/situation.ts";
+import { NEW_CLUSTER_CACHE } from "../../../../src/cluster/spec/spec.ts";
+import { reign, SHORT_SPEC, standby } from "../../../support/situation.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { request as ask, living, M3, OPERATOR, observed, read, statusOf, VIEWER } from "../fixture.ts";
 
@@ -96,7 +96,7 @@ describe("PATCH /v1/topology", () => {
 
   test("refuses a moment that a delayed standby has passed", async () => {
     const archive = { parameters: { cluster: { restore_command: "cp /wal/%f %p" } } };
-    const fake = living({ spec: { ...DEFAULT_SPEC, postgres: archive } });
+    const fake = living({ spec: { ...SHORT_SPEC, postgres: archive } });
     const replayUpTo = (time: string) => {
       const late = {
         untilMs: null,
@@ -125,7 +125,7 @@ describe("PATCH /v1/topology", () => {
 
   test("sets a standby that replays late, and the rate of clones", async () => {
     const archive = { parameters: { cluster: { restore_command: "cp /wal/%f %p" } } };
-    const fake = living({ spec: { ...DEFAULT_SPEC, postgres: archive } });
+    const fake = living({ spec: { ...SHORT_SPEC, postgres: archive } });
     const set = async (change: object, on = fake) => {
       const answer = await ask(on, "PATCH", "/v1/topology", change);
       if (answer.status !== 200) return (await read<ProblemDocument>(answer)).detail;
@@ -137,7 +137,7 @@ describe("PATCH /v1/topology", () => {
     expect(await set({ delays }, living())).toContain(wording("set-archive-command"));
     expect(await set({ delays, cloneRateMax })).toEqual({ delay: delays.m3, cloneRateMax });
     const fence = { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 } as const;
-    const spec = { ...DEFAULT_SPEC, postgres: archive };
+    const spec = { ...SHORT_SPEC, postgres: archive };
     const failing = living({ spec, reign: reign({ fence }) });
     expect(await set({ delays }, failing)).toContain(wording("failover-is-running"));
     const declared = await ask(failing, "PUT", "/v1/spec", { replication: { delays } });

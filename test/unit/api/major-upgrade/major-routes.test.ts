@@ -7,8 +7,8 @@ import { planUpgrade } from "../../../../src/api/major-upgrade/plan-upgrade.ts";
 import { hashJson } from "../../../../src/base/json-hash.ts";
 import { directoryArchiveCommands } from "../../../../src/cluster/backup/archive-setting.ts";
 import { DEFAULT_TAGS } from "../../../../src/cluster/member.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { SHORT_SPEC } from "../../../support/situation.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import {
   type Fake,
@@ -80,13 +80,13 @@ test("a stopped or delayed member has to be named", async () => {
   expect(
     await refusalOf(on16({ members: members({ stopped: { by: "ann", atMs: 0 } }) }), { to: 18 }),
   ).toContain("--clone m3");
-  const spec = { ...DEFAULT_SPEC, replication: { delays: { m3: { ms: 60_000 } } } };
+  const spec = { ...SHORT_SPEC, replication: { delays: { m3: { ms: 60_000 } } } };
   expect(await refusalOf(on16({ spec }), { to: 18 })).toContain(`m3 ${wording("is-delayed-and-its-older")}`);
 });
 
 test("the new archive needs both commands, and another place", async () => {
   const cluster = { archive_command: "cp %p /old/%f", restore_command: "cp /old/%f %p" };
-  const fake = on16({ spec: { ...DEFAULT_SPEC, postgres: { parameters: { cluster } } } });
+  const fake = on16({ spec: { ...SHORT_SPEC, postgres: { parameters: { cluster } } } });
   const archiveCommand = "cp %p /new/%f";
   expect(await refusalOf(fake, { to: 18, archiveCommand })).toContain(
     wording("whether-new-archive-is-empty"),
@@ -104,7 +104,7 @@ test.each([
   const cluster = directoryArchiveCommands("/wal/major-16");
   const formerArchives = former.map((each) => hashJson(directoryArchiveCommands(each).archive_command));
   const fake = on16({
-    spec: { ...DEFAULT_SPEC, postgres: { parameters: { cluster } } },
+    spec: { ...SHORT_SPEC, postgres: { parameters: { cluster } } },
     formerArchives,
   });
   expect(planUpgrade(readSnapshot(fake.ports), { to: 18, ...asked }).plan.archive).toEqual(
@@ -114,7 +114,7 @@ test.each([
 
 test("a new archive_command that does nothing is announced", async () => {
   const cluster = { archive_mode: "on", archive_command: "cp %p /old/%f", restore_command: "cp /old/%f %p" };
-  const fake = on16({ spec: { ...DEFAULT_SPEC, postgres: { parameters: { cluster } } } });
+  const fake = on16({ spec: { ...SHORT_SPEC, postgres: { parameters: { cluster } } } });
   const body = { to: 18, archiveCommand: "/bin/true", restoreCommand: "cp /new/%f %p" };
   const refused = await request(fake, "POST", PATH, body, { "x-keep-protections": "true" });
   expect(await read(refused)).toMatchObject({ code: "protection-ends", ends: ["archive"] });
@@ -139,7 +139,7 @@ test.each<[string, Record<string, string>, boolean, number]>([
   "the hosts judge an archive_command only if they can see it: archive_mode %s",
   async (_how, more, isArchiving, status) => {
     const cluster = { archive_command: "pgbackrest --stanza=main archive-push %p", ...more };
-    const fake = on16({ spec: { ...DEFAULT_SPEC, postgres: { parameters: { cluster } } } });
+    const fake = on16({ spec: { ...SHORT_SPEC, postgres: { parameters: { cluster } } } });
     if (isArchiving && fake.local !== null) fake.local = { ...fake.local, archive: { lastWal: null } };
     expect((await request(fake, "POST", PATH, { to: 18 })).status).toBe(status);
   },

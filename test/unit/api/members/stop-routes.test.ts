@@ -3,7 +3,7 @@ import type { OperationDocument } from "../../../../src/api/http/operation-docum
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
 import { LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { SHORT_SPEC } from "../../../support/situation.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import {
@@ -98,7 +98,7 @@ describe("POST /v1/members/{name}/stop and start", () => {
       "stop-would-block",
     ]);
     const durability = { mode: "quorum", synchronousStandbys: 2, onQuorumLoss: "degrade" } as const;
-    const spec = { ...DEFAULT_SPEC, durability };
+    const spec = { ...SHORT_SPEC, durability };
     expect((await post(ready({ reign: reignOf({ cohort }), spec }), "m2/stop")).status).toBe(202);
   });
 

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { readSnapshot } from "../../../../src/api/http/read-snapshot.ts";
 import { describeRefusedRoles } from "../../../../src/api/pooler/describe-pooler-access.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { SHORT_SPEC } from "../../../support/situation.ts";
 import { M1, stateOf } from "../fixture.ts";
 import { pooled, setPooler } from "./pooled.ts";
 
@@ -10,7 +10,7 @@ function hintFor(role: string): string | undefined {
   const fake = pooled();
   const logins = { newest: "b", previous: { login: "a", until: "2000-01-01T00:00:00.000Z" } } as const;
   fake.state = stateOf({
-    spec: { ...DEFAULT_SPEC, declared: { revision: 1, roles: { app: { since: 1, logins } } } },
+    spec: { ...SHORT_SPEC, declared: { revision: 1, roles: { app: { since: 1, logins } } } },
   });
   setPooler(fake, M1, { turnedAway: [{ role, why: "no-login" }] });
   return describeRefusedRoles(readSnapshot(fake.ports))[0]?.hint ?? undefined;

@@ -4,8 +4,8 @@ import { createApi } from "../../../../src/api/server/create-api.ts";
 import type { Clock } from "../../../../src/base/clock.ts";
 import type { Generation } from "../../../../src/base/ids.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { Operation } from "../../../../src/cluster/state.ts";
+import { SHORT_SPEC } from "../../../support/situation.ts";
 import { createFake, type Fake, M2, stateOf } from "../fixture.ts";
 
 const RUNNING: Operation = {
@@ -24,7 +24,7 @@ const PENDING = stateOf({
   generation: 2 as Generation,
   operations: [RUNNING],
   spec: {
-    ...DEFAULT_SPEC,
+    ...SHORT_SPEC,
     access: { revision: 2, hba: [] },
     declared: { revision: 2, roles: { app: { since: 2 } }, databases: { sales: { since: 2 } } },
   },

@@ -1,8 +1,9 @@
 /** A section's own route and `PUT /v1/spec` accept and refuse the same specs. */
 import { describe, expect, test } from "bun:test";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
-import { DEFAULT_QUORUM, DEFAULT_SPEC, TIMING_PROFILES } from "../../../../src/cluster/spec/spec.ts";
+import { DEFAULT_QUORUM, TIMING_PROFILES } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { SHORT_SPEC } from "../../../support/situation.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { living, read, request } from "../fixture.ts";
 
@@ -25,7 +26,7 @@ describe("a section's own route and the whole spec", () => {
     const durability = { ...DEFAULT_QUORUM, synchronousStandbys: 3 };
     const replication = { upstreams: { m3: "m8" } };
     const found = await answers(
-      { spec: { ...DEFAULT_SPEC, durability, replication } },
+      { spec: { ...SHORT_SPEC, durability, replication } },
       ["PATCH", "/v1/topology", { timing, durability, ...replication }],
       ["PUT", "/v1/spec", { timing, durability, replication }],
     );
@@ -34,7 +35,7 @@ describe("a section's own route and the whole spec", () => {
 
   test("drop the upstream of a removed member without checking the others", async () => {
     const found = await answers(
-      { spec: { ...DEFAULT_SPEC, replication: { upstreams: { m3: "m8", m8: "m2" } } } },
+      { spec: { ...SHORT_SPEC, replication: { upstreams: { m3: "m8", m8: "m2" } } } },
       ["PATCH", "/v1/topology", { timing }],
       ["PUT", "/v1/spec", { timing, replication: { upstreams: { m3: "m8" } } }],
     );
@@ -56,7 +57,7 @@ describe("a section's own route and the whole spec", () => {
   test("refuse a logical slot with the name of another database's slot", async () => {
     const declared = { revision: 1, databases: { sales: stored, shop: { since: 1 } } };
     const found = await answers(
-      { spec: { ...DEFAULT_SPEC, declared } },
+      { spec: { ...SHORT_SPEC, declared } },
       ["PUT", "/v1/replication/consumers/shop/feed", {}],
       ["PUT", "/v1/access/databases/shop", withSlot],
       ["PUT", "/v1/spec", { declared: { databases: { sales: withSlot, shop: withSlot } } }],
@@ -68,7 +69,7 @@ describe("a section's own route and the whole spec", () => {
   test("accept other changes beside two such slots that are stored", async () => {
     const declared = { revision: 1, databases: { sales: stored, shop: stored } };
     const found = await answers(
-      { spec: { ...DEFAULT_SPEC, declared } },
+      { spec: { ...SHORT_SPEC, declared } },
       ["PATCH", "/v1/access/databases/shop", { owner: "app" }],
       [
         "PUT",

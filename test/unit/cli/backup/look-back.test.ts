@@ -7,7 +7,7 @@ import type {
   SearchOrCopyQuestion,
   SearchOrCopyReport,
 } from "../../../../src/cluster/backup/search-or-copy.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { SHORT_SPEC } from "../../../support/situation.ts";
 import {
   ADMIN,
   applyCommands,
@@ -38,7 +38,7 @@ beforeEach(async () => {
   Object.assign(fake.ports.clock, { wallMs: () => NOW_MS });
   fake.state = stateOf({
     spec: {
-      ...DEFAULT_SPEC,
+      ...SHORT_SPEC,
       postgres: { parameters: { cluster: { restore_command: "KEY=hunter2 fetch %f %p" } } },
     },
     reign: reignOf({ lineage: { timeline: PRIMARY.timeline, ancestors: [] } }),

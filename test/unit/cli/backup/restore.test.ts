@@ -4,7 +4,7 @@ import { toInstant, toLocalTime } from "../../../../src/api/http/instant.ts";
 import { err, ok } from "../../../../src/base/result.ts";
 import type { CliPorts } from "../../../../src/cli/client/ports.ts";
 import type { RestoreRequest } from "../../../../src/cluster/backup/restore.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { SHORT_SPEC } from "../../../support/situation.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, PRIMARY, pollingClock, reignOf, stateOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
@@ -31,7 +31,7 @@ beforeEach(async () => {
   const { fake } = member;
   Object.assign(fake.ports.clock, { wallMs: clock.wallMs });
   fake.state = stateOf({
-    spec: { ...DEFAULT_SPEC, postgres: { parameters: { cluster: { restore_command: "fetch %f %p" } } } },
+    spec: { ...SHORT_SPEC, postgres: { parameters: { cluster: { restore_command: "fetch %f %p" } } } },
     reign: reignOf({ lineage: { timeline: PRIMARY.timeline, ancestors: [] } }),
   });
   applyCommands(fake);

@@ -9,9 +9,9 @@ import type { ClusterDocument } from "../../../../src/api/status/cluster-documen
 import { describeRecentFailover } from "../../../../src/api/status/describe-recent-failover.ts";
 import { ok } from "../../../../src/base/result.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
-import { DEFAULT_ASYNC, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { DEFAULT_ASYNC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState, FailoverRecord } from "../../../../src/cluster/state.ts";
-import { epoch, lsn, timeline } from "../../../support/situation.ts";
+import { epoch, lsn, SHORT_SPEC, timeline } from "../../../support/situation.ts";
 import {
   applyCommands,
   M1,
@@ -39,8 +39,8 @@ afterEach(() => member.close());
 const LOADED = { cancelHold: { isLoaded: true } };
 const PENDING = { cancelHold: { isLoaded: false }, pendingRestart: ["shared_preload_libraries"] };
 const FAILED = { cancelHold: { isLoaded: false, problem: "failed to map segment" } };
-const ASYNC = { spec: { ...DEFAULT_SPEC, durability: DEFAULT_ASYNC } };
-const OFF = { spec: { ...DEFAULT_SPEC, replication: { holdCancels: false } } } as const;
+const ASYNC = { spec: { ...SHORT_SPEC, durability: DEFAULT_ASYNC } };
+const OFF = { spec: { ...SHORT_SPEC, replication: { holdCancels: false } } } as const;
 
 /** The primary m1 reports `first`, and the standbys have the module. */
 function arrange(first: Partial<MemberStatus>, state: Partial<ClusterState> = {}): void {

@@ -259,7 +259,7 @@ describe("guacamole topology set", () => {
     [["--lease", "soon"], 2, wording("duration-looks-like")],
     [["--crash-loop-count", "few"], 2, wording("must-be-whole-number")],
     [["--timing", "wan", "--lease", "20s"], 2, wording("timing-and-cannot-be-combined", "--lease")],
-    [["--lease", "600ms"], 3, wording("leasems-must-be-at-least", wording("twice-suspectms"))],
+    [["--lease", "600ms"], 3, wording("leasems-must-be-at-least", "2000")],
     [["--disk-stall", "10ms"], 3, ""],
     [["--crash-loop-count", "1"], 3, ""],
   ])("%p is refused, and changes nothing", async (argv, wanted, words) => {

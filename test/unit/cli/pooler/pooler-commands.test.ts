@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { err, ok } from "../../../../src/base/result.ts";
 import { budgetOf } from "../../../../src/cluster/pooler/budget.ts";
 import { poolerOf, UNCHOSEN_POOLER } from "../../../../src/cluster/pooler/pooler-spec.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { SHORT_SPEC } from "../../../support/situation.ts";
 import { verbatim, wording } from "../../../support/wording/wording.ts";
 import { applyCommands, M1, M2, M3, stateOf } from "../../api/fixture.ts";
 import { REPORT, setPooler } from "../../api/pooler/pooled.ts";
@@ -26,7 +26,7 @@ const stored = () => poolerOf(member.fake.state?.spec ?? {});
 
 test("show has the settings, each host and the pools that are known", async () => {
   const pooler = { ...UNCHOSEN_POOLER, isChosen: true } as const;
-  member.fake.state = stateOf({ spec: { ...DEFAULT_SPEC, pooler } });
+  member.fake.state = stateOf({ spec: { ...SHORT_SPEC, pooler } });
   setPooler(member.fake, M2, { state: "down", problem: "there is no program pgbouncer" });
   const { out } = await run("pooler show");
   expect(out).toStartWith(
@@ -132,7 +132,7 @@ test.each([
   ["npgsql", "No Reset On Close"],
 ])("dsn --format %s has %s only where the role may have transaction pooling", async (format, cure) => {
   const pooler = { ...UNCHOSEN_POOLER, mode: "session", roles: { web: { mode: "transaction" } } } as const;
-  member.fake.state = stateOf({ spec: { ...DEFAULT_SPEC, pooler } });
+  member.fake.state = stateOf({ spec: { ...SHORT_SPEC, pooler } });
   const hasCure = async (words: string) => {
     const { out, err } = await run(`dsn --format ${format} ${words}`);
     return `${out}${err}`.includes(cure);

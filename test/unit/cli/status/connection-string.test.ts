@@ -6,7 +6,7 @@ import {
   connectionString,
   quoteForShell,
 } from "../../../../src/cli/status/connection-string.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { SHORT_SPEC } from "../../../support/situation.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, stateOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
@@ -192,7 +192,7 @@ test("postgres.js gets no IPv6 address, which it would misread", () => {
 
 test("readers are not sent to a delayed standby", async () => {
   const postgres = { parameters: { cluster: { restore_command: "cp /wal/%f %p" } } };
-  member.fake.state = stateOf({ spec: { ...DEFAULT_SPEC, postgres } });
+  member.fake.state = stateOf({ spec: { ...SHORT_SPEC, postgres } });
   applyCommands(member.fake);
   expect(await member.guacamole(["topology", "set", "--apply-delay", "m3=4h"])).toMatchObject({ code: 0 });
   const hostsFor = async (role: string) =>

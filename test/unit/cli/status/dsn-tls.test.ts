@@ -3,7 +3,7 @@ import { parse } from "yaml";
 import { FORMATS } from "../../../../src/cli/status/connection-string.ts";
 import { chooseTls, type TlsClient } from "../../../../src/cli/status/dsn-tls.ts";
 import type { HbaRule, HbaType } from "../../../../src/cluster/hba/hba-rule.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { SHORT_SPEC } from "../../../support/situation.ts";
 import { stateOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -75,7 +75,7 @@ function dsn(format: string, ...words: readonly string[]) {
 }
 
 function setRules(text: string): void {
-  member.fake.state = stateOf({ spec: { ...DEFAULT_SPEC, access: { revision: 1, hba: rulesOf(text) } } });
+  member.fake.state = stateOf({ spec: { ...SHORT_SPEC, access: { revision: 1, hba: rulesOf(text) } } });
 }
 
 test.each([...FORMATS])("%s follows the rules, and verifies with --ca-file", async (format) => {

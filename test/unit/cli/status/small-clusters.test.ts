@@ -1,7 +1,8 @@
 /** What a person reads about a pair, two servers with a witness, an outage, and data that is foreign or gone. */
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import type { MemberId } from "../../../../src/base/ids.ts";
-import { type ClusterSpec, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import type { ClusterSpec } from "../../../../src/cluster/spec/spec.ts";
+import { SHORT_SPEC } from "../../../support/situation.ts";
 import {
   applyCommands,
   M1,
@@ -27,7 +28,7 @@ const read = async (...args: string[]) => (await member.guacamole(args)).out;
 const count = (text: string, part: string) => text.split(part).length - 1;
 
 const DURABILITIES = {
-  block: DEFAULT_SPEC.durability,
+  block: SHORT_SPEC.durability,
   degrade: { mode: "quorum", synchronousStandbys: 1, onQuorumLoss: "degrade" },
   async: { mode: "async", maxLagBytes: 2 ** 24 },
 } satisfies Record<string, ClusterSpec["durability"]>;
@@ -36,7 +37,7 @@ function twoServers(mode: keyof typeof DURABILITIES, voters: readonly MemberId[]
   const { fake } = member;
   const witness = voters.includes(M3) ? [memberOf(M3, "m3", { kind: "witness" })] : [];
   fake.state = stateOf({
-    spec: { ...DEFAULT_SPEC, durability: DURABILITIES[mode] },
+    spec: { ...SHORT_SPEC, durability: DURABILITIES[mode] },
     members: [memberOf(M1, "m1"), memberOf(M2, "m2"), ...witness],
     reign: reignOf({
       cohort: mode === "async" ? { standbyIds: [], k: 0, isLeased: true } : { standbyIds: [M2], k: 1 },

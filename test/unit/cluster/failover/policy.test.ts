@@ -4,13 +4,22 @@ import type { Change } from "../../../../src/cluster/command.ts";
 import {
   type ClusterSpec,
   DEFAULT_FAILOVER,
-  DEFAULT_SPEC,
   failoverOf,
   isAsyncDurability,
 } from "../../../../src/cluster/spec/spec.ts";
 import { type ClusterState, leaseMsOf, longestLeaseMs } from "../../../../src/cluster/state.ts";
 import { commandOf, stateAfter } from "../../../support/applied-commands.ts";
-import { clusterState, cohort, epoch, id, lsn, reign, timeline } from "../../../support/situation.ts";
+import {
+  clusterState,
+  cohort,
+  epoch,
+  id,
+  LAN_SPEC,
+  lsn,
+  reign,
+  SHORT_SPEC,
+  timeline,
+} from "../../../support/situation.ts";
 
 const command = (change: Change, by = "leader", atMs?: number) => commandOf(change, by, atMs);
 const accepted = (state: ClusterState, change: Change, by?: string, atMs?: number) =>
@@ -23,7 +32,7 @@ function refusal(state: ClusterState, change: Change, by = "leader", atMs = 1_00
 }
 
 const STATE = clusterState();
-const ASYNC: ClusterSpec = { ...DEFAULT_SPEC, durability: { mode: "async", maxLagBytes: 1_000 } };
+const ASYNC: ClusterSpec = { ...SHORT_SPEC, durability: { mode: "async", maxLagBytes: 1_000 } };
 
 test("an appointment keeps the released order of the epoch's fields, which the state's hash depends on", () => {
   const position = { timeline: timeline(2), lsn: lsn(100) };
@@ -53,15 +62,13 @@ describe("settings", () => {
     const changed = accepted(STATE, { kind: "change-spec", generation, spec: ASYNC });
     expect(changed.generation).toBe((generation + 1) as typeof generation);
     expect(isAsyncDurability(changed.spec)).toBe(true);
-    expect(refusal(changed, { kind: "change-spec", generation, spec: DEFAULT_SPEC })).toBe(
-      "stale-generation",
-    );
+    expect(refusal(changed, { kind: "change-spec", generation, spec: SHORT_SPEC })).toBe("stale-generation");
   });
 
-  test("have defaults, and a lease that is proportional to the time limit for silence", () => {
-    expect(failoverOf(DEFAULT_SPEC)).toEqual(DEFAULT_FAILOVER);
-    const { suspectMs } = DEFAULT_SPEC.timing;
-    expect(leaseMsOf(STATE)).toBe(4 * suspectMs);
+  test("have defaults, and a lease that outlasts a stalled disk, or with `lan` four heartbeat timeouts", () => {
+    expect(failoverOf(SHORT_SPEC)).toEqual(DEFAULT_FAILOVER);
+    expect(leaseMsOf(STATE)).toBe(6_000);
+    expect(leaseMsOf({ ...STATE, spec: LAN_SPEC })).toBe(4_000);
   });
 
   test("with shorter leases do not shorten an existing one", () => {

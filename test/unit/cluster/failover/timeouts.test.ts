@@ -4,11 +4,12 @@ import {
   electionMsOf,
   failureTimeoutsOf,
 } from "../../../../src/cluster/failover/timeouts.ts";
-import { DEFAULT_FAILOVER, DEFAULT_SPEC, NEW_CLUSTER_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { DEFAULT_FAILOVER, NEW_CLUSTER_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { stopBudgetMs } from "../../../../src/supervisor/safety/lease.ts";
+import { LAN_SPEC } from "../../../support/situation.ts";
 
 test("lan has the times that were released", () => {
-  expect(failureTimeoutsOf(DEFAULT_SPEC)).toMatchObject({
+  expect(failureTimeoutsOf(LAN_SPEC)).toMatchObject({
     hostMs: 1_000,
     diskMs: 3_000,
     frozenMs: 700,
@@ -40,8 +41,8 @@ test("the limit for disks reaches all that a stalled disk stops, and no dead hos
 
 test("suspectMs reaches all that a lost network stops, also without the patience", () => {
   const patience = failureTimeoutsOf({
-    ...DEFAULT_SPEC,
-    timing: { ...DEFAULT_SPEC.timing, suspectMs: 30_000 },
+    ...LAN_SPEC,
+    timing: { ...LAN_SPEC.timing, suspectMs: 30_000 },
   });
   expect(Math.min(patience.cutOffMs, patience.commitsMs, patience.streamMs, patience.leaseMs)).toBe(30_000);
 });
@@ -60,5 +61,5 @@ test("a lost host costs half a second beyond the heartbeat timeout, and only whe
     failureTimeoutsOf({ ...NEW_CLUSTER_SPEC, timing: { ...NEW_CLUSTER_SPEC.timing, suspectMs } });
   expect(at(6_500)).toMatchObject({ unheardMs: 6_200, lostPrimaryMs: 7_000 });
   expect(at(1_000)).toMatchObject({ unheardMs: 2_000, lostPrimaryMs: 1_000 });
-  expect(failureTimeoutsOf(DEFAULT_SPEC)).toMatchObject({ unheardMs: 2_000, lostPrimaryMs: 1_000 });
+  expect(failureTimeoutsOf(LAN_SPEC)).toMatchObject({ unheardMs: 2_000, lostPrimaryMs: 1_000 });
 });

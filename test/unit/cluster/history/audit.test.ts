@@ -5,9 +5,8 @@ import type { AuditedChange, Change, Command } from "../../../../src/cluster/com
 import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { maskAudited } from "../../../../src/cluster/history/mask-audited.ts";
 import { defaultHidingRule } from "../../../../src/cluster/spec/secrets.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
-import { clusterState, id, member } from "../../../support/situation.ts";
+import { clusterState, id, member, SHORT_SPEC } from "../../../support/situation.ts";
 
 const TOKEN = { id: "t1", name: "ann", secretHash: "ab", scope: "admin", createdAtMs: 0 } as const;
 const STATE = clusterState({ tokens: [TOKEN] });
@@ -30,7 +29,7 @@ function entryOf(change: Change, state = STATE): AuditedChange {
 describe("the audit trail", () => {
   test("shows who changed what from where, with the old and the new value", () => {
     const spec = {
-      ...DEFAULT_SPEC,
+      ...SHORT_SPEC,
       durability: { mode: "quorum", synchronousStandbys: 2, onQuorumLoss: "block" } as const,
     };
     const { generation } = STATE;
@@ -64,7 +63,7 @@ describe("the audit trail", () => {
     expect(made.values[0]?.path).toBe("tokens.t2");
     expect(JSON.stringify([made, join])).not.toContain("cafe0");
     const spec = {
-      ...DEFAULT_SPEC,
+      ...SHORT_SPEC,
       extra: {
         password: "cafe03",
         conninfo: "host=a password=cafe04 user=b",
@@ -85,8 +84,8 @@ describe("the audit trail", () => {
     const rules = ["a", "b", "c", "d"].map((user) => ({ user, method: "scram-sha-256" }));
     const [a, b, c, d] = rules;
     const changed = (rules: readonly unknown[] | undefined, to: readonly unknown[]) => {
-      const before = { ...STATE, spec: { ...DEFAULT_SPEC, ...(rules === undefined ? {} : { rules }) } };
-      const spec = { ...DEFAULT_SPEC, rules: to };
+      const before = { ...STATE, spec: { ...SHORT_SPEC, ...(rules === undefined ? {} : { rules }) } };
+      const spec = { ...SHORT_SPEC, rules: to };
       const { values } = entryOf({ kind: "change-spec", generation: STATE.generation, spec }, before);
       return values
         .slice(1)
@@ -132,7 +131,7 @@ describe("the audit trail", () => {
       kind: "form",
       clusterId: STATE.clusterId,
       name: "test",
-      spec: DEFAULT_SPEC,
+      spec: SHORT_SPEC,
       authority: { certificatePem: "", privateKeyPem: "k" },
       member: member("m1", { data: "none" }),
       token: TOKEN,
@@ -154,7 +153,7 @@ describe.each([
   const specWith = (value: string): ClusterState["spec"] => {
     const values = { [name]: value, work_mem: "1MB" };
     return {
-      ...DEFAULT_SPEC,
+      ...SHORT_SPEC,
       postgres: { parameters: { cluster: values, members: { [id("m2")]: values } } },
       declared: {
         revision: 1,
@@ -165,10 +164,10 @@ describe.each([
   const [short, long] = [specWith('KEY="hush" push'), specWith(`KEY=hush ${'"hush'.repeat(100)}`)];
   const storedValues = () =>
     [
-      [DEFAULT_SPEC, short],
+      [SHORT_SPEC, short],
       [short, long],
-      [long, DEFAULT_SPEC],
-    ].flatMap(([before = DEFAULT_SPEC, spec = DEFAULT_SPEC]) => {
+      [long, SHORT_SPEC],
+    ].flatMap(([before = SHORT_SPEC, spec = SHORT_SPEC]) => {
       const state = { ...STATE, spec: before };
       return entryOf({ kind: "change-spec", generation: state.generation, spec }, state).values;
     });
@@ -197,8 +196,8 @@ describe.each([
 describe("a large change", () => {
   const entriesBetween = (before: object, after: object) =>
     entriesOf(
-      { ...STATE, spec: { ...DEFAULT_SPEC, ...before } },
-      command({ kind: "change-spec", generation: STATE.generation, spec: { ...DEFAULT_SPEC, ...after } }),
+      { ...STATE, spec: { ...SHORT_SPEC, ...before } },
+      command({ kind: "change-spec", generation: STATE.generation, spec: { ...SHORT_SPEC, ...after } }),
     );
   const declared = (count: number, role: object) => ({
     declared: {

@@ -1,8 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { type ClusterState, memberById } from "../../../../src/cluster/state.ts";
 import { accepted, refusal } from "../../../support/applied-commands.ts";
-import { clusterState, cohort, epoch, id, member, reign } from "../../../support/situation.ts";
+import { clusterState, cohort, epoch, id, member, reign, SHORT_SPEC } from "../../../support/situation.ts";
 
 const HEALTHY = clusterState();
 const stop = (name: string, operationId = "stop-1") =>
@@ -64,7 +63,7 @@ describe("a member that an operator stops", () => {
     expect(refusal(one, stop("m2", "stop-2"))).toBe("stop-would-block");
     expect(refusal(one, stop("m1", "stop-2"))).toBe("stop-would-block");
     const durability = { mode: "quorum", synchronousStandbys: 1, onQuorumLoss: "degrade" } as const;
-    const degrading: ClusterState = { ...one, spec: { ...DEFAULT_SPEC, durability } };
+    const degrading: ClusterState = { ...one, spec: { ...SHORT_SPEC, durability } };
     expect(stoppedOf(accepted(degrading, stop("m2", "stop-2")), "m2")).toBeDefined();
     const alone = clusterState({
       members: [member("m1")],

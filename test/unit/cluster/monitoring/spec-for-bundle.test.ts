@@ -6,8 +6,9 @@ import { describeChanges } from "../../../../src/api/spec/describe-versions.ts";
 import { SpecBodySchema } from "../../../../src/api/spec/spec-body.ts";
 import { parameterForBundle, specForBundle } from "../../../../src/cluster/monitoring/spec-for-bundle.ts";
 import { documentWithoutSecrets } from "../../../../src/cluster/monitoring/without-secrets.ts";
-import { type ClusterSpec, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import type { ClusterSpec } from "../../../../src/cluster/spec/spec.ts";
 import { changesBetween } from "../../../../src/cluster/spec/spec-history.ts";
+import { SHORT_SPEC } from "../../../support/situation.ts";
 import { stateOf } from "../../api/fixture.ts";
 
 /** Names, addresses, paths, schedules and public keys. `n` stands for a name that people choose. */
@@ -86,8 +87,8 @@ test("spec.json has the fixed words, such as modes and privileges", () => {
 
 test("spec-history.json has none of the texts, whether they came or went", () => {
   const changes = specs.flatMap((part) => {
-    const spec = { ...DEFAULT_SPEC, ...part };
-    return [...changesBetween(DEFAULT_SPEC, spec), ...changesBetween(spec, DEFAULT_SPEC)];
+    const spec = { ...SHORT_SPEC, ...part };
+    return [...changesBetween(SHORT_SPEC, spec), ...changesBetween(spec, SHORT_SPEC)];
   });
   const described = describeChanges(stateOf(), changes, () => false);
   expect(markersIn(described)).toContain("backups.rehearsal.checks.sql");
@@ -96,8 +97,8 @@ test("spec-history.json has none of the texts, whether they came or went", () =>
 
 test("a field of a later release is masked, also below a known one", () => {
   const later = { future: "a", constructor: "b", placement: { preferredZone: { name: "c", weight: 2 } } };
-  expect<unknown>(specForBundle({ ...DEFAULT_SPEC, ...later } as unknown as ClusterSpec)).toEqual({
-    ...DEFAULT_SPEC,
+  expect<unknown>(specForBundle({ ...SHORT_SPEC, ...later } as unknown as ClusterSpec)).toEqual({
+    ...SHORT_SPEC,
     future: "***",
     constructor: "***",
     placement: { preferredZone: { name: "***", weight: 2 } },

@@ -1,14 +1,10 @@
 import { expect, test } from "bun:test";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
-import {
-  type ClusterSpec,
-  DEFAULT_SPEC,
-  replicationWithoutDefaults,
-} from "../../../../src/cluster/spec/spec.ts";
+import { type ClusterSpec, replicationWithoutDefaults } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
-import { clusterState, clusterView, primary, standby } from "../../../support/situation.ts";
+import { clusterState, clusterView, primary, SHORT_SPEC, standby } from "../../../support/situation.ts";
 
 function changed(state: ClusterState, change: Change): ClusterState {
   const applied = apply(state, { id: `c${state.generation}`, atMs: 1, by: "ann", change });
@@ -18,7 +14,7 @@ function changed(state: ClusterState, change: Change): ClusterState {
 
 function declaring(state: ClusterState, ...slots: readonly string[]): ClusterState {
   const replication = replicationWithoutDefaults({ slots });
-  const spec: ClusterSpec = { ...DEFAULT_SPEC, ...(replication === null ? {} : { replication }) };
+  const spec: ClusterSpec = { ...SHORT_SPEC, ...(replication === null ? {} : { replication }) };
   return changed(state, { kind: "change-spec", generation: state.generation, spec });
 }
 

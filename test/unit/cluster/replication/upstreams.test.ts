@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import { DEFAULT_TAGS, type Member } from "../../../../src/cluster/member.ts";
 import { preferredUpstreams, whyUpstreamsAreRefused } from "../../../../src/cluster/replication/upstreams.ts";
-import { DEFAULT_SPEC, type Upstreams } from "../../../../src/cluster/spec/spec.ts";
+import type { Upstreams } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
-import { clusterState, id, member } from "../../../support/situation.ts";
+import { clusterState, id, member, SHORT_SPEC } from "../../../support/situation.ts";
 import { wording } from "../../../support/wording/wording.ts";
 
 const inZone = (name: string, zone: string | undefined, extra: Partial<Member> = {}) =>
@@ -13,7 +13,7 @@ const inZone = (name: string, zone: string | undefined, extra: Partial<Member> =
 function two(upstreams: Upstreams, extra: Partial<ClusterState> = {}): ClusterState {
   return clusterState({
     members: [inZone("m1", "a"), inZone("m2", "a"), inZone("m3", "b"), inZone("m4", "b"), inZone("m5", "b")],
-    spec: { ...DEFAULT_SPEC, replication: { upstreams } },
+    spec: { ...SHORT_SPEC, replication: { upstreams } },
     ...extra,
   });
 }

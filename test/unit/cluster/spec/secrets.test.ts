@@ -16,9 +16,10 @@ import {
   STATE_LAYOUT,
   unmasked,
 } from "../../../../src/cluster/spec/secrets.ts";
-import { type ClusterSpec, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import type { ClusterSpec } from "../../../../src/cluster/spec/spec.ts";
 import { changesBetween } from "../../../../src/cluster/spec/spec-history.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { SHORT_SPEC } from "../../../support/situation.ts";
 import { M1, stateOf } from "../../api/fixture.ts";
 
 /** Nothing else holds this text. */
@@ -71,7 +72,7 @@ const rule = name.map((user) => ({
 const spec: fc.Arbitrary<ClusterSpec> = fc
   .record({ roles: named(role), databases: named(database), hba: fc.array(rule, { maxLength: 3 }) })
   .map(({ roles, databases, hba }) => ({
-    ...DEFAULT_SPEC,
+    ...SHORT_SPEC,
     postgres: {
       parameters: {
         cluster: { ssl_passphrase_command: HUSH, work_mem: "1MB" },
@@ -131,8 +132,8 @@ describe("secrets are masked and names are shown", () => {
             state,
           });
           const whole = JSON.stringify(describeSpec(state, wished, hides));
-          const came = JSON.stringify(describeChanges(state, changesBetween(DEFAULT_SPEC, wished), hides));
-          const went = JSON.stringify(describeChanges(state, changesBetween(wished, DEFAULT_SPEC), hides));
+          const came = JSON.stringify(describeChanges(state, changesBetween(SHORT_SPEC, wished), hides));
+          const went = JSON.stringify(describeChanges(state, changesBetween(wished, SHORT_SPEC), hides));
           const blamed = JSON.stringify(describeBlame(state, "", hides));
           for (const text of [
             whole,
@@ -155,10 +156,10 @@ describe("secrets are masked and names are shown", () => {
     await fc.assert(
       fc.property(name, role, database, (each, role, other) => {
         const declared = { revision: 1, roles: { [each]: role }, databases: { [each]: other } };
-        const wished = { ...DEFAULT_SPEC, declared };
+        const wished = { ...SHORT_SPEC, declared };
         for (const [from, to] of [
-          [DEFAULT_SPEC, wished],
-          [wished, DEFAULT_SPEC],
+          [SHORT_SPEC, wished],
+          [wished, SHORT_SPEC],
           [wished, { ...wished, declared: { ...declared, roles: { other: role } } }],
         ] as const) {
           const state = stateWith(from);

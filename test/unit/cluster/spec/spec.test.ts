@@ -24,3 +24,12 @@ test("an election timeout of a few heartbeats is refused, with the allowed value
     error: wording("electionmsmax-must-be-more", "500", "500"),
   });
 });
+
+test("with a profile, a lease lasts at least two heartbeat timeouts", () => {
+  const { wan } = TIMING_PROFILES;
+  expect(validateTiming({ ...wan, leaseMs: 12_000 }).ok).toBe(true);
+  expect(validateTiming({ ...wan, leaseMs: 11_999 })).toEqual({
+    ok: false,
+    error: "leaseMs (11999) must be at least twice suspectMs (6000)",
+  });
+});

@@ -1,17 +1,13 @@
 import { describe, expect, test } from "bun:test";
 import type { Epoch } from "../../../../src/base/ids.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
-import {
-  type ClusterSpec,
-  DEFAULT_QUORUM,
-  DEFAULT_SPEC,
-  NEW_CLUSTER_SPEC,
-} from "../../../../src/cluster/spec/spec.ts";
+import { type ClusterSpec, DEFAULT_QUORUM, NEW_CLUSTER_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import {
   type LastAnswer,
   statusForHealthChecks,
   updateLastAnswer,
 } from "../../../../src/cluster/status/last-answer.ts";
+import { LAN_SPEC } from "../../../support/situation.ts";
 import { M1, PRIMARY, STANDBY, stateOf, statusOf } from "../../api/fixture.ts";
 
 const SERVING = statusOf(M1, PRIMARY);
@@ -58,12 +54,12 @@ describe("for health checks a silent PostgreSQL", () => {
   });
 
   test("fails at once with released times, unless it waits for a disk", () => {
-    expect(counted(DEFAULT_SPEC, { 0: SERVING, 1: MUTE })).toEqual(["primary", "unresponsive"]);
+    expect(counted(LAN_SPEC, { 0: SERVING, 1: MUTE })).toEqual(["primary", "unresponsive"]);
     const waiting = {
       ...MUTE,
       disks: [{ place: "wal", lastSyncMs: 1, pendingMs: 1_000, freeBytes: 1, totalBytes: 2, isFull: false }],
     } as const;
-    expect(counted(DEFAULT_SPEC, { 0: SERVING, 1: waiting, 3001: waiting })).toEqual([
+    expect(counted(LAN_SPEC, { 0: SERVING, 1: waiting, 3001: waiting })).toEqual([
       "primary",
       "primary",
       "unresponsive",

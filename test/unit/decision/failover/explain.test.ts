@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Member } from "../../../../src/cluster/member.ts";
 import type { Fence } from "../../../../src/cluster/safety/epoch-state.ts";
-import { type ClusterSpec, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import type { ClusterSpec } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
 import { explainLoss } from "../../../../src/decision/failover/explain.ts";
@@ -22,6 +22,7 @@ import {
   primary,
   reign,
   type Seen,
+  SHORT_SPEC,
   standby,
   timeline,
 } from "../../../support/situation.ts";
@@ -98,7 +99,7 @@ describe("explainLoss()", () => {
     const self = { selfId: id("m4") };
     expect(ask(["m2"], two, seen, self)).toMatchObject({ outcome: "commits-wait", reason: "quorum-lost" });
     const degrade: ClusterSpec = {
-      ...DEFAULT_SPEC,
+      ...SHORT_SPEC,
       durability: { mode: "quorum", synchronousStandbys: 1, onQuorumLoss: "degrade" },
     };
     expect(ask(["m2"], { ...two, spec: degrade }, seen, self).outcome).toBe("commits-weaker");
@@ -115,9 +116,9 @@ describe("explainLoss()", () => {
   });
 
   test("under a lease: the failover waits for its end, and the possible loss is named", () => {
-    const spec: ClusterSpec = { ...DEFAULT_SPEC, durability: { mode: "async", maxLagBytes: 50 } };
+    const spec: ClusterSpec = { ...SHORT_SPEC, durability: { mode: "async", maxLagBytes: 50 } };
     const leased = clusterState({ spec, reign: reign({ cohort: { standbyIds: [], k: 0, isLeased: true } }) });
-    expect(ask(["m1"], leased)).toMatchObject({ outcome: "failover", writableAfterMs: 4_300 });
+    expect(ask(["m1"], leased)).toMatchObject({ outcome: "failover", writableAfterMs: 6_300 });
     expect(ask(["m1"], leased).loss).toContain("async");
     expect(ask(["m1"], leased, HEALTHY, { primaryLsn: lsn(1_000) })).toMatchObject({
       outcome: "held",
@@ -214,19 +215,19 @@ describe("explainLoss()", () => {
     expect(times(["m1"], "m2")).toEqual(["failover", 1_000, 1_300]);
     // The leader's own silence is seen by whoever follows it: it lasts longer than the election.
     expect(times(["m1"], "m1")).toEqual(["failover", 1_000, 1_300]);
-    expect(times(["m1", "m4"], "m4")).toEqual(["failover", 1_800, 2_100]);
-    expect(times(["m1"], null)).toEqual(["failover", 1_800, 2_100]);
+    expect(times(["m1", "m4"], "m4")).toEqual(["failover", 1_802, 2_102]);
+    expect(times(["m1"], null)).toEqual(["failover", 1_802, 2_102]);
     const timing = { ...STATE.spec.timing, electionMsMin: 2_000, electionMsMax: 3_000 };
     expect(times(["m1"], "m1", { ...five, spec: { ...STATE.spec, timing } })).toEqual([
       "failover",
-      3_000,
-      3_300,
+      3_002,
+      3_302,
     ]);
-    const spec: ClusterSpec = { ...DEFAULT_SPEC, durability: { mode: "async", maxLagBytes: 50 } };
+    const spec: ClusterSpec = { ...SHORT_SPEC, durability: { mode: "async", maxLagBytes: 50 } };
     const cohortLeased = { standbyIds: [], k: 0, isLeased: true };
     const leased = { ...five, spec, reign: reign({ cohort: cohortLeased }) };
     // A new leader waits for a whole lease from its own election on.
-    expect(times(["m1"], "m1", leased)).toEqual(["failover", 1_000, 5_100]);
+    expect(times(["m1"], "m1", leased)).toEqual(["failover", 1_000, 7_102]);
   });
 });
 
@@ -285,7 +286,7 @@ describe("WAL that is left to replay", () => {
   });
 
   test("with degrade, commits wait for no slow standby", () => {
-    const durability = { ...DEFAULT_SPEC.durability, onQuorumLoss: "degrade" };
+    const durability = { ...SHORT_SPEC.durability, onQuorumLoss: "degrade" };
     const spec = { ...STATE.spec, durability } as ClusterSpec;
     expect(forecast(0, 5_000, { ...STATE, spec })).toEqual([1_300]);
   });

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { DEFAULT_QUORUM, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { DEFAULT_QUORUM } from "../../../../src/cluster/spec/spec.ts";
 import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
 import {
   clusterState,
@@ -11,6 +11,7 @@ import {
   member,
   pledgedStandby,
   reign,
+  SHORT_SPEC,
   timeline,
 } from "../../../support/situation.ts";
 
@@ -18,7 +19,7 @@ test("a target that was not synchronous and is passed over counts as one standby
   const fence = { reason: "operator", preferredId: id("m4"), fencedAtWallMs: 0 };
   const fenced = reign({ cohort: cohort(2, "m2", "m3"), fence });
   const state = clusterState({
-    spec: { ...DEFAULT_SPEC, durability: { ...DEFAULT_QUORUM, synchronousStandbys: 2 } },
+    spec: { ...SHORT_SPEC, durability: { ...DEFAULT_QUORUM, synchronousStandbys: 2 } },
     members: ["m1", "m2", "m3", "m4"].map((name) => member(name)),
     reign: fenced,
     acceptedLoss: {

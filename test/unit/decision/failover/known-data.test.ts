@@ -5,7 +5,6 @@ import type { RaftStatus } from "../../../../src/cluster/consensus.ts";
 import { whyMemberDataUnknown } from "../../../../src/cluster/failover/known-data.ts";
 import type { Member, RecordedData } from "../../../../src/cluster/member.ts";
 import { LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
 import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
@@ -30,6 +29,7 @@ import {
   promises,
   reign,
   type Seen,
+  SHORT_SPEC,
   SYSTEM,
   standby,
   timeline,
@@ -265,7 +265,7 @@ describe("the gate", () => {
       ],
     },
   });
-  const delayed = { ...DEFAULT_SPEC, replication: { delays: { m3: { ms: 3_600_000 } } } };
+  const delayed = { ...SHORT_SPEC, replication: { delays: { m3: { ms: 3_600_000 } } } };
   const plan = (state: ClusterState, extra: Partial<MemberView>) => decideMember(viewOfM3(state, extra));
   const forked = (position: number) => ({ postgres: pledgedStandby(position) });
   const alien = { postgres: pledgedStandby(100, { timeline: timeline(3) }) };

@@ -7,7 +7,6 @@ import { isUnderstoodByAll } from "../../../../src/cluster/feature-level.ts";
 import type { EpochState } from "../../../../src/cluster/safety/epoch-state.ts";
 import { LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
 import type { ClusterSpec } from "../../../../src/cluster/spec/spec.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
 import {
@@ -20,10 +19,11 @@ import {
   NOW_MS,
   pledgedStandby,
   reign,
+  SHORT_SPEC,
   timeline,
 } from "../../../support/situation.ts";
 
-const ASYNC: ClusterSpec = { ...DEFAULT_SPEC, durability: { mode: "async", maxLagBytes: 10 } };
+const ASYNC: ClusterSpec = { ...SHORT_SPEC, durability: { mode: "async", maxLagBytes: 10 } };
 const LEASED = { cohort: LEASED_SYNC_STANDBYS };
 const CHANGING = { ...LEASED, pendingCohort: cohort(1, "m2", "m3") };
 const INHERITED = { inheritedRules: [{ ...LEASED_SYNC_STANDBYS, isOfBefore: true }] };
@@ -58,21 +58,21 @@ test.each([
   ["no rule is announced", LEASED],
   ["the first rule is pending", CHANGING],
 ])("while %s, any known loss waits for consent", (_, ofEpoch) => {
-  expect(outcome(DEFAULT_SPEC, ofEpoch, 100, lsn(101))).toBe("too-far-behind");
-  expect(outcome(DEFAULT_SPEC, ofEpoch, 100, lsn(100))).toBe("chosen");
+  expect(outcome(SHORT_SPEC, ofEpoch, 100, lsn(101))).toBe("too-far-behind");
+  expect(outcome(SHORT_SPEC, ofEpoch, 100, lsn(100))).toBe("chosen");
   expect(outcome(ASYNC, ofEpoch, 100, lsn(110))).toBe("chosen");
 });
 
 test("a crashed primary is restarted first for as long as it may have the only copy of a commit", () => {
   const crashed = { m1: { postgres: { kind: "starting", detail: "" } } };
   for (const ofEpoch of [LEASED, CHANGING, INHERITED])
-    expect(outcome(DEFAULT_SPEC, ofEpoch, 100, lsn(100), crashed)).toBe("primary-restarting");
-  for (const spec of [DEFAULT_SPEC, ASYNC]) expect(outcome(spec, {}, 100, lsn(100), crashed)).toBe("chosen");
+    expect(outcome(SHORT_SPEC, ofEpoch, 100, lsn(100), crashed)).toBe("primary-restarting");
+  for (const spec of [SHORT_SPEC, ASYNC]) expect(outcome(spec, {}, 100, lsn(100), crashed)).toBe("chosen");
 });
 
 test("an inherited lease covers only the WAL with which the epoch began", () => {
-  expect(outcome(DEFAULT_SPEC, INHERITED, 60, lsn(500))).toBe("chosen");
-  expect(outcome(DEFAULT_SPEC, INHERITED, 49, lsn(500))).toBe("too-far-behind");
+  expect(outcome(SHORT_SPEC, INHERITED, 60, lsn(500))).toBe("chosen");
+  expect(outcome(SHORT_SPEC, INHERITED, 49, lsn(500))).toBe("too-far-behind");
 });
 
 test("WAL of another history is refused, also while a synchronous rule applies beside the lease", () => {
@@ -86,7 +86,7 @@ test("WAL of another history is refused, also while a synchronous rule applies b
   const third = { epoch: epoch(3), timelines: timelinesOf(0, 3) };
   const seen = { m2: alien, m3: alien };
   expect(outcome(ASYNC, { ...third, ...LEASED }, 100, lsn(100), seen)).toBe("diverged");
-  expect(outcome(DEFAULT_SPEC, { ...third, ...INHERITED }, 100, lsn(100), seen)).toBe("diverged");
+  expect(outcome(SHORT_SPEC, { ...third, ...INHERITED }, 100, lsn(100), seen)).toBe("diverged");
 });
 
 test("the limit also holds if no leader has seen the primary of this epoch", () => {

@@ -4,7 +4,6 @@ import { expect, test } from "bun:test";
 import { DEFAULT_TAGS } from "../../../../src/cluster/member.ts";
 import type { EpochState } from "../../../../src/cluster/safety/epoch-state.ts";
 import { LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState, FailoverRecord } from "../../../../src/cluster/state.ts";
 import { memberName } from "../../../../src/cluster/state.ts";
 import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
@@ -21,6 +20,7 @@ import {
   pledgedStandby,
   reign,
   type Seen,
+  SHORT_SPEC,
   timeline,
 } from "../../../support/situation.ts";
 
@@ -139,7 +139,7 @@ test("data that a restore has replaced is offered only if no eligible member has
 });
 
 test("under a lease, a member of the epoch's history comes before one whose timeline only has the same number", () => {
-  const spec = { ...DEFAULT_SPEC, durability: { mode: "async", maxLagBytes: 5 } } as const;
+  const spec = { ...SHORT_SPEC, durability: { mode: "async", maxLagBytes: 5 } } as const;
   const ofEpoch = { cohort: LEASED_SYNC_STANDBYS, inheritedRules: [] };
   expect(offered({ m3: at(2, 90), m4: at(3, 108) }, { spec, ofEpoch })).toEqual(["m3", "m4 undecided"]);
 });

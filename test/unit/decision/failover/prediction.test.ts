@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { DEFAULT_TAGS } from "../../../../src/cluster/member.ts";
-import { DEFAULT_QUORUM, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { DEFAULT_QUORUM } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState, FailoverRecord } from "../../../../src/cluster/state.ts";
 import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
 import { decideSyncStandbys } from "../../../../src/decision/failover/decide-sync-standbys.ts";
@@ -19,6 +19,7 @@ import {
   primary,
   reign,
   type Seen,
+  SHORT_SPEC,
   standby,
 } from "../../../support/situation.ts";
 
@@ -31,7 +32,7 @@ const NOT_STREAMING = {
   m1: { postgres: primary(1, ["m2"]) },
   m3: { postgres: standby({ walReceiver: null }) },
 };
-const DEGRADE = { ...DEFAULT_SPEC, durability: { ...DEFAULT_QUORUM, onQuorumLoss: "degrade" as const } };
+const DEGRADE = { ...SHORT_SPEC, durability: { ...DEFAULT_QUORUM, onQuorumLoss: "degrade" as const } };
 
 /** What m2 sees while it leads. */
 function snapshotOf(
@@ -118,7 +119,7 @@ test("degrade waits only a while for a standby that runs but does not stream, an
   expect(decideSyncStandbys(view, first, successor)?.kind).toBe("hold");
   const established = { ...successor, isEstablished: true } as const;
   expect(decideSyncStandbys(view, first, established)?.reason).toBe("cohort-weakening");
-  const blocking = { ...view, state: { ...view.state, spec: DEFAULT_SPEC } };
+  const blocking = { ...view, state: { ...view.state, spec: SHORT_SPEC } };
   expect(decideSyncStandbys(blocking, first, established)?.kind).toBe("hold");
 });
 
@@ -202,7 +203,7 @@ test.each([
 });
 
 test("a delayed standby is not counted on, even if the next primary has no other", () => {
-  const spec = { ...DEFAULT_SPEC, replication: { delays: { m3: { ms: 60_000 } } } };
+  const spec = { ...SHORT_SPEC, replication: { delays: { m3: { ms: 60_000 } } } };
   const state = clusterState({ spec, reign: reign({ cohort: cohort(1, "m2") }) });
   expect(predictLoss(snapshotOf(NOT_STREAMING, state), [id("m1")]).writes).toBe("blocked");
 });

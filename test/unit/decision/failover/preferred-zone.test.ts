@@ -6,7 +6,6 @@ import { failbackDelayedUntilMs, withFailback } from "../../../../src/cluster/fa
 import { DEFAULT_TAGS, type MemberTags } from "../../../../src/cluster/member.ts";
 import type { SharedLimitValues } from "../../../../src/cluster/observation.ts";
 import { STANDBY_LIMITS } from "../../../../src/cluster/parameters/parameter-rules.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { type ClusterState, memberName } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
@@ -31,6 +30,7 @@ import {
   primary,
   reign,
   type Seen,
+  SHORT_SPEC,
   standby,
 } from "../../../support/situation.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
@@ -39,7 +39,7 @@ import { wording } from "../../../support/wording/wording.ts";
 type Servers = Readonly<Record<string, Seen>>;
 
 const AFTER_MS = 30_000;
-const SPEC = { ...DEFAULT_SPEC, placement: { preferredZone: "a", returnAfterMs: AFTER_MS } };
+const SPEC = { ...SHORT_SPEC, placement: { preferredZone: "a", returnAfterMs: AFTER_MS } };
 const tagged = (name: string, tags: Partial<MemberTags>) =>
   member(name, { tags: { ...DEFAULT_TAGS, ...tags } });
 /** Only m3 is in the zone, and m2 would win without it. */
@@ -81,7 +81,7 @@ describe("a failover", () => {
 
   test("prefers the zone to a priority, and more WAL to the zone", () => {
     expect(successor({ m2: pledged(100), m3: pledged(100) })).toBe("m3");
-    expect(successor({ m2: pledged(100), m3: pledged(100) }, undefined, { spec: DEFAULT_SPEC })).toBe("m2");
+    expect(successor({ m2: pledged(100), m3: pledged(100) }, undefined, { spec: SHORT_SPEC })).toBe("m2");
     expect(successor({ m2: pledged(101), m3: pledged(100) })).toBe("m2");
   });
 
@@ -223,7 +223,7 @@ describe("the return", () => {
     const changed = applied(state, {
       kind: "change-spec",
       generation: state.generation,
-      spec: DEFAULT_SPEC,
+      spec: SHORT_SPEC,
     }).state;
     expect([changed.scheduledSwitchover, changed.zoneReturn]).toEqual([null, undefined]);
   });

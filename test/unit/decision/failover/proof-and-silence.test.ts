@@ -1,11 +1,12 @@
 /** What the leader of a new cluster takes for proof that its primary is gone. */
 import { expect, test } from "bun:test";
-import { DEFAULT_SPEC, NEW_CLUSTER_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { NEW_CLUSTER_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
 import { judgePrimary } from "../../../../src/decision/failover/suspicion.ts";
 import {
   clusterState,
   clusterView,
+  LAN_SPEC,
   NOW_MS,
   primary,
   reign,
@@ -30,7 +31,7 @@ function judged(
 test("connections that broke are silence, but for a profile", () => {
   expect(judged(6_999, APART)).toBe("waits");
   expect(judged(7_000, APART)).toBe("member-lost");
-  expect(judged(200, APART, {}, DEFAULT_SPEC)).toBe("member-gone");
+  expect(judged(200, APART, {}, LAN_SPEC)).toBe("member-gone");
 });
 
 test("ports that refuse are proof, unless the member was heard since", () => {

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { DEFAULT_TAGS } from "../../../../src/cluster/member.ts";
 import { LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
-import { DEFAULT_FAILOVER, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { DEFAULT_FAILOVER } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState, FailoverRecord, Operation } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { explainLoss } from "../../../../src/decision/failover/explain.ts";
@@ -18,6 +18,7 @@ import {
   primary,
   reign,
   type Seen,
+  SHORT_SPEC,
   SYSTEM,
   timeline,
 } from "../../../support/situation.ts";
@@ -73,7 +74,7 @@ describe("an old primary that is back before its standbys", () => {
 });
 
 describe("a switchover with async durability", () => {
-  const spec = { ...DEFAULT_SPEC, durability: { mode: "async", maxLagBytes: 1_000 } } as const;
+  const spec = { ...SHORT_SPEC, durability: { mode: "async", maxLagBytes: 1_000 } } as const;
   const fence = { reason: "switchover", preferredId: id("m2"), fencedAtWallMs: 0 };
   const state = clusterState({ spec, reign: reign({ cohort: LEASED_SYNC_STANDBYS, fence }) });
   const behind = { m2: pledged(100), m3: pledged(100) };

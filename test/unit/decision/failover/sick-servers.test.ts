@@ -3,7 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { FAILBACK_AUTHOR } from "../../../../src/cluster/failover/placement.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
-import { DEFAULT_FAILOVER, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { DEFAULT_FAILOVER } from "../../../../src/cluster/spec/spec.ts";
 import type { DatabaseProblem } from "../../../../src/cluster/status/database-problems.ts";
 import { refusesSomeReaders } from "../../../../src/cluster/status/fitness.ts";
 import type { RefusalCause } from "../../../../src/cluster/status/refusal.ts";
@@ -24,6 +24,7 @@ import {
   pledgedStandby,
   primary,
   reign,
+  SHORT_SPEC,
   standby,
 } from "../../../support/situation.ts";
 
@@ -39,7 +40,7 @@ const admitting = (agoMs = 500, replayedLsn = standby().receivedLsn): More => ({
 const having = (...kinds: readonly DatabaseProblem["kind"][]): More => ({
   databases: { troubles: kinds.map((kind) => ({ database: "shop", kind, name: "", why: "no" })) },
 });
-const ASYNC = { ...DEFAULT_SPEC, durability: { mode: "async", maxLagBytes: 2 ** 24 } } as const;
+const ASYNC = { ...SHORT_SPEC, durability: { mode: "async", maxLagBytes: 2 ** 24 } } as const;
 
 function serving(m1: More, m2: More, m3 = m2, state = clusterState()) {
   return decideCluster(

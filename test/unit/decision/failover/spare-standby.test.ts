@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { DEFAULT_TAGS } from "../../../../src/cluster/member.ts";
 import type { StandbyStatus } from "../../../../src/cluster/observation.ts";
 import type { Fence } from "../../../../src/cluster/safety/epoch-state.ts";
-import { DEFAULT_QUORUM, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { DEFAULT_QUORUM } from "../../../../src/cluster/spec/spec.ts";
 import { type ClusterState, memberName } from "../../../../src/cluster/state.ts";
 import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
 import {
@@ -17,6 +17,7 @@ import {
   pledgedStandby,
   reign,
   type Seen,
+  SHORT_SPEC,
   standby,
 } from "../../../support/situation.ts";
 
@@ -26,7 +27,7 @@ const pledged = (end: number, more: Partial<StandbyStatus> = {}): Seen => ({
 });
 const NOT_PLEDGED: Seen = { postgres: standby() };
 const DEGRADE = {
-  spec: { ...DEFAULT_SPEC, durability: { ...DEFAULT_QUORUM, onQuorumLoss: "degrade" } },
+  spec: { ...SHORT_SPEC, durability: { ...DEFAULT_QUORUM, onQuorumLoss: "degrade" } },
 } as const;
 
 interface Given {

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import type { DiskStatus, HealthCheckStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import type { Fence } from "../../../../src/cluster/safety/epoch-state.ts";
-import { type ClusterSpec, DEFAULT_FAILOVER, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { type ClusterSpec, DEFAULT_FAILOVER } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState, FailoverRecord } from "../../../../src/cluster/state.ts";
 import type { ClusterDecision } from "../../../../src/decision/cluster-decision.ts";
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
@@ -23,6 +23,7 @@ import {
   primary,
   reign,
   type Seen,
+  SHORT_SPEC,
   standby,
   timeline,
 } from "../../../support/situation.ts";
@@ -78,7 +79,7 @@ const decide = (
 ) => say(decideCluster(clusterView(state, seen, extra)));
 
 describe("a primary that is heard, but in trouble", () => {
-  const stopped = { postmasterState: "stopped", checks: { ...WORKS, postmasterStoppedMs: 800 } } as const;
+  const stopped = { postmasterState: "stopped", checks: { ...WORKS, postmasterStoppedMs: 1_000 } } as const;
   const stalled = { disks: [{ ...DISK, pendingMs: 3_500 }] };
   const full = { disks: [{ ...DISK, place: "wal", isFull: true }] } as const;
   const closed = { checks: { ...WORKS, connectionFailingMs: 4_500, detail: "a new connection: refused" } };
@@ -260,7 +261,7 @@ describe("a primary that is heard, but in trouble", () => {
   test("leaves in the history what was seen, and for how long", () => {
     const decision = decideCluster(clusterView(STATE, { m1: primaryWith(stopped), ...STANDBYS }));
     expect(decision).toMatchObject({
-      change: { kind: "fence", detectionMs: 800, evidence: [expect.stringContaining("stopped")] },
+      change: { kind: "fence", detectionMs: 1_000, evidence: [expect.stringContaining("stopped")] },
     });
   });
 });
@@ -378,7 +379,7 @@ describe("a failover is held", () => {
 });
 
 describe("an epoch under a lease", () => {
-  const async: ClusterSpec = { ...DEFAULT_SPEC, durability: { mode: "async", maxLagBytes: 100 } };
+  const async: ClusterSpec = { ...SHORT_SPEC, durability: { mode: "async", maxLagBytes: 100 } };
   const LEASED = { standbyIds: [], k: 0, isLeased: true } as const;
   const leased = clusterState({ spec: async, reign: reign({ cohort: LEASED }) });
   const fence: Fence = { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 };
@@ -506,7 +507,7 @@ describe("an epoch under a lease", () => {
     expect(decide(pending, { m1: primaryWith({}, alone), ...STANDBYS })).toBe("hold cohort-settling");
     const lease = { epoch: epoch(1), remainingMs: 2_000 };
     expect(decide(pending, { m1: primaryWith({ lease }, alone), ...STANDBYS })).toBe("settle-cohort");
-    const back = { ...leased, spec: DEFAULT_SPEC };
+    const back = { ...leased, spec: SHORT_SPEC };
     expect(decide(back, { m1: primaryWith({ lease }, alone), ...STANDBYS })).toBe("cohort any 1 of m2,m3");
   });
 
@@ -519,7 +520,7 @@ describe("an epoch under a lease", () => {
 
 describe("an epoch with quorum durability that refuses stale reads", () => {
   const spec: ClusterSpec = {
-    ...DEFAULT_SPEC,
+    ...SHORT_SPEC,
     durability: { mode: "quorum", synchronousStandbys: 1, onQuorumLoss: "block", staleReads: "refuse" },
   };
   const fence: Fence = { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 };
@@ -576,7 +577,7 @@ describe("an accepted loss with quorum durability", () => {
 
 describe("commits that would wait", () => {
   const degrading: ClusterSpec = {
-    ...DEFAULT_SPEC,
+    ...SHORT_SPEC,
     durability: { mode: "quorum", synchronousStandbys: 1, onQuorumLoss: "degrade" },
   };
   const two = {
@@ -644,11 +645,11 @@ describe("commits that would wait", () => {
       const weak = clusterState({ ...two, spec, reign: reign({ cohort: cohort(0, "m2") }) });
       return decide(weak, { m1: primaryWith({}, seen), m2: { postgres: standby() } }, ALONE);
     };
-    expect([counted(degrading), counted(DEFAULT_SPEC)]).toEqual(["hold steady", "cohort any 1 of m2"]);
+    expect([counted(degrading), counted(SHORT_SPEC)]).toEqual(["hold steady", "cohort any 1 of m2"]);
   });
 
   test("wait if the policy is 'block'", () => {
-    const blocking = clusterState({ ...two, spec: DEFAULT_SPEC });
+    const blocking = clusterState({ ...two, spec: SHORT_SPEC });
     expect(decide(blocking, { m1: primaryWith({}, waiting(450)), m2: { postgres: standby() } }, ALONE)).toBe(
       "hold steady",
     );

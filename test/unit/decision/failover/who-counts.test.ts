@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { DEFAULT_TAGS } from "../../../../src/cluster/member.ts";
 import type { SyncStandbys } from "../../../../src/cluster/safety/epoch-state.ts";
-import { DEFAULT_QUORUM, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { DEFAULT_QUORUM } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
 import { decideSyncStandbys } from "../../../../src/decision/failover/decide-sync-standbys.ts";
 import { explainLoss } from "../../../../src/decision/failover/explain.ts";
@@ -20,6 +20,7 @@ import {
   pledgedStandby,
   primary,
   reign,
+  SHORT_SPEC,
   standby,
 } from "../../../support/situation.ts";
 
@@ -64,7 +65,7 @@ test("a standby that may not become the primary leaves the rule, and returns whe
 });
 
 test.each([
-  ["zones", { spec: { ...DEFAULT_SPEC, durability: { ...DEFAULT_QUORUM, acrossZones: true } } }],
+  ["zones", { spec: { ...SHORT_SPEC, durability: { ...DEFAULT_QUORUM, acrossZones: true } } }],
   ["a restart", { restart: {} }],
   ["an initialization", { operations: [{ kind: "initialize", status: "running" }] }],
 ])("it joins the rule for the sake of %s", (_, ofState) => {

@@ -3,7 +3,6 @@ import type { LogIndex } from "../../../../src/base/ids.ts";
 import type { GroupConfig } from "../../../../src/cluster/consensus.ts";
 import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { DOWNGRADE_WINDOW_MS } from "../../../../src/cluster/members/upgrade.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState, Operation } from "../../../../src/cluster/state.ts";
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
@@ -21,6 +20,7 @@ import {
   primary,
   reign,
   type Seen,
+  SHORT_SPEC,
   standby,
 } from "../../../support/situation.ts";
 import { wording } from "../../../support/wording/wording.ts";
@@ -233,7 +233,7 @@ describe("the cohort without a member that is being removed", () => {
     const names = 'ANY 2 ("guacamole:m2","guacamole:m3")';
     expect(decideCluster(clusterView(state, seen(names, ["m2"])))).toMatchObject(to(1, "m2", "m3"));
     const durability = { mode: "quorum", synchronousStandbys: 2, onQuorumLoss: "block" } as const;
-    const staying = clusterState({ spec: { ...DEFAULT_SPEC, durability }, reign: reign(announced) });
+    const staying = clusterState({ spec: { ...SHORT_SPEC, durability }, reign: reign(announced) });
     expect(decideCluster(clusterView(staying, seen(names, ["m2"])))).toMatchObject({
       kind: "hold",
       reason: "quorum-lost",

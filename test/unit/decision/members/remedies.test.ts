@@ -2,7 +2,6 @@ import { expect, test } from "bun:test";
 import { hasStarted } from "../../../../src/agent/failed-starts.ts";
 import { TriedRemedies } from "../../../../src/agent/tried-remedies.ts";
 import { REPLAYING_OWN_WAL } from "../../../../src/cluster/observation.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { showsDamage } from "../../../../src/cluster/status/start-failure.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
 import { followingSettings } from "../../../../src/decision/desired-settings.ts";
@@ -14,6 +13,7 @@ import {
   memberView,
   observation,
   primary,
+  SHORT_SPEC,
   SYSTEM,
   standby,
   timeline,
@@ -90,8 +90,8 @@ test("a lock that keeps sessions out changes nothing about a standby's stream", 
   const logical = { slots: [], membersWithSlot: [id("m2")] };
   const observations = new Map([[id("m1"), { ...m1, status: { ...m1.status, logical } }]]);
   const spec = {
-    ...DEFAULT_SPEC,
-    postgres: { ...DEFAULT_SPEC.postgres, parameters: { cluster: { wal_level: "logical" } } },
+    ...SHORT_SPEC,
+    postgres: { ...SHORT_SPEC.postgres, parameters: { cluster: { wal_level: "logical" } } },
   };
   const settingsOf = (postgres: MemberView["postgres"]) =>
     followingSettings(

@@ -1,7 +1,6 @@
 import { expect, test } from "bun:test";
 import type { MemberId } from "../../../../src/base/ids.ts";
 import type { Observation } from "../../../../src/cluster/observation.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { chooseUpstream } from "../../../../src/decision/replication/choose-upstream.ts";
 import {
   clusterState,
@@ -14,6 +13,7 @@ import {
   primary,
   reign,
   type Seen,
+  SHORT_SPEC,
   standby,
 } from "../../../support/situation.ts";
 
@@ -38,7 +38,7 @@ function followed(over: {
   const state = clusterState({
     reign: now,
     members: [member("m1"), member("m2"), member("m3", { data: over.data ?? "ready" })],
-    spec: { ...DEFAULT_SPEC, replication: { upstreams: { m3: "m2" } } },
+    spec: { ...SHORT_SPEC, replication: { upstreams: { m3: "m2" } } },
   });
   const view = memberView({
     state,

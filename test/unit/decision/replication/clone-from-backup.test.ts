@@ -4,7 +4,6 @@ import type { LocalPostgres } from "../../../../src/agent/ports.ts";
 import { BackupCloneWatch } from "../../../../src/agent/replication/backup-clone-watch.ts";
 import type { Backup } from "../../../../src/cluster/backup/backup.ts";
 import { RESTORE_LOSS_TEXT } from "../../../../src/cluster/backup/restore.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState, FailoverRecord } from "../../../../src/cluster/state.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
 import { decideSyncStandbys } from "../../../../src/decision/failover/decide-sync-standbys.ts";
@@ -26,6 +25,7 @@ import {
   observation,
   primary,
   reign,
+  SHORT_SPEC,
   SYSTEM,
   standby,
   timeline,
@@ -50,7 +50,7 @@ const listed = (...backups: readonly Backup[]) => ({
 });
 
 const SPEC: ClusterState["spec"] = {
-  ...DEFAULT_SPEC,
+  ...SHORT_SPEC,
   postgres: { parameters: { cluster: { restore_command: "cp /wal/%f %p" } } },
   backups: { cloneFrom: "backup" },
 };
@@ -83,8 +83,8 @@ test("backups are listed only if the spec or the operator asks for one", () => {
   ];
   const reasonOf = (state: Partial<ClusterState>) => decideMember(viewOf({ backups: null }, state)).reason;
   expect(reasonOf({})).toBe("listing-backups");
-  expect(reasonOf({ spec: DEFAULT_SPEC })).toBe("recloning");
-  expect(reasonOf({ spec: DEFAULT_SPEC, members: chosen("backup") })).toBe("listing-backups");
+  expect(reasonOf({ spec: SHORT_SPEC })).toBe("recloning");
+  expect(reasonOf({ spec: SHORT_SPEC, members: chosen("backup") })).toBe("listing-backups");
   expect(reasonOf({ members: chosen("primary") })).toBe("recloning");
 });
 
@@ -107,7 +107,7 @@ test.each<[string, MemberView]>([
   [wording("tablespace-is-newer"), viewOf(listed(backup("b", 2, 60, { lacksTablespace: true })))],
   [
     wording("restore-command-is-not-set"),
-    viewOf({}, { spec: { ...DEFAULT_SPEC, backups: { cloneFrom: "backup" } } }),
+    viewOf({}, { spec: { ...SHORT_SPEC, backups: { cloneFrom: "backup" } } }),
   ],
   [wording("from-another-server"), viewOf({ primary: foreign })],
   ["it was damaged", viewOf({ backupCloneProblem: "it was damaged" })],
@@ -205,7 +205,7 @@ test.each<[string, string | null, MemberView]>([
   [
     "the spec no longer wants",
     wording("operator-has-chosen-primary"),
-    viewOf(copying(0), { spec: DEFAULT_SPEC }),
+    viewOf(copying(0), { spec: SHORT_SPEC }),
   ],
 ])("a clone from a backup that %s is given up with the reason: %p", (_what, why, view) => {
   const { reason, detail, actions } = decideMember(view);

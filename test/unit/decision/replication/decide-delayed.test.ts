@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { PostgresStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import { type DelayedStatus, STAY_IN_PLACE_MS } from "../../../../src/cluster/replication/delayed-status.ts";
 import { DELAY_MS_MAX } from "../../../../src/cluster/replication/delays.ts";
-import { DEFAULT_SPEC, type Delay } from "../../../../src/cluster/spec/spec.ts";
+import type { Delay } from "../../../../src/cluster/spec/spec.ts";
 import {
   effectiveDelayOf,
   followingSettings,
@@ -21,6 +21,7 @@ import {
   primary,
   promises,
   reign,
+  SHORT_SPEC,
   SYSTEM,
   standby,
   timeline,
@@ -56,7 +57,7 @@ function view(
   archived = 2,
 ): MemberView {
   const spec = {
-    ...DEFAULT_SPEC,
+    ...SHORT_SPEC,
     postgres: { parameters: { cluster: { restore_command: FETCH } } },
     replication: { delays: { m2: delay } },
   };

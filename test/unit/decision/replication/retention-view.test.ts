@@ -1,10 +1,19 @@
 import { describe, expect, test } from "bun:test";
 import type { ObservedSlot } from "../../../../src/cluster/replication/replication-slots.ts";
 import { retentionSlotOf } from "../../../../src/cluster/replication/retention-slots.ts";
-import { DEFAULT_SPEC, type ReplicationSpec } from "../../../../src/cluster/spec/spec.ts";
+import type { ReplicationSpec } from "../../../../src/cluster/spec/spec.ts";
 import { planSlots } from "../../../../src/decision/replication/plan-slots.ts";
 import { retentionSlotsViewOf } from "../../../../src/decision/replication/retention-view.ts";
-import { clusterState, epoch, id, lsn, observation, type Seen, standby } from "../../../support/situation.ts";
+import {
+  clusterState,
+  epoch,
+  id,
+  lsn,
+  observation,
+  type Seen,
+  SHORT_SPEC,
+  standby,
+} from "../../../support/situation.ts";
 
 const name = retentionSlotOf(id("m2"));
 const slot: ObservedSlot = {
@@ -23,7 +32,7 @@ function steps(
   slots: readonly ObservedSlot[],
   replication: ReplicationSpec = { memberSlots: true },
 ) {
-  const state = clusterState({ spec: { ...DEFAULT_SPEC, replication } });
+  const state = clusterState({ spec: { ...SHORT_SPEC, replication } });
   const observations = new Map([[id("m2"), observation("m2", m2)]]);
   return planSlots(retentionSlotsViewOf(state, id("m1"), observations, { slots, redoLsn: lsn(60) }));
 }

@@ -5,7 +5,7 @@ import { mayOvertake } from "../../../../src/agent/running-plans.ts";
 import type { ManagedSettings } from "../../../../src/cluster/managed-settings.ts";
 import { DEFAULT_TAGS } from "../../../../src/cluster/member.ts";
 import { LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
-import { DEFAULT_ASYNC, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { DEFAULT_ASYNC } from "../../../../src/cluster/spec/spec.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
 import { followingSettings, primarySettings } from "../../../../src/decision/desired-settings.ts";
 import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
@@ -27,6 +27,7 @@ import {
   memberView,
   pledgedStandby,
   reign,
+  SHORT_SPEC,
   standby,
   timeline,
 } from "../../../support/situation.ts";
@@ -60,7 +61,7 @@ test("the supervisor vouches for a rule only if the server has never run without
 test("a streaming standby asks for the checkpoint only if it has an unproven rule, and a session", () => {
   expect(kindsOf(following({ hasRule: false }))).toBe("reload, checkpoint");
   const state = clusterState({
-    spec: { ...DEFAULT_SPEC, durability: DEFAULT_ASYNC },
+    spec: { ...SHORT_SPEC, durability: DEFAULT_ASYNC },
     reign: reign({ cohort: LEASED_SYNC_STANDBYS }),
   });
   for (const given of [

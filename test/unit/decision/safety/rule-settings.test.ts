@@ -1,7 +1,6 @@
 import { expect, test } from "bun:test";
 import type { Member } from "../../../../src/cluster/member.ts";
 import { type EpochState, LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import {
   configurePrimary,
   holdsLease,
@@ -17,6 +16,7 @@ import {
   memberView,
   primary,
   reign,
+  SHORT_SPEC,
 } from "../../../support/situation.ts";
 import { outline, settingsWith } from "./member-plans.ts";
 
@@ -42,11 +42,11 @@ test("F1: a rule that names fewer standbys than it needs keeps its k, so that co
 
 test("F29: a standby keeps its rule while the primary's commits need none, unless replication is asynchronous", () => {
   const alone = reign({ cohort: cohort(0) });
-  const ruleOf = (name: string, spec = DEFAULT_SPEC) =>
+  const ruleOf = (name: string, spec = SHORT_SPEC) =>
     standbyRuleOf(memberView({ selfId: id(name), state: clusterState({ reign: alone, spec }) }));
   expect(ruleOf("m2")).toEqual({ k: 1, names: ["guacamole:m1", "guacamole:m3"] });
   expect(ruleOf("m1")).toBeNull();
-  expect(ruleOf("m2", { ...DEFAULT_SPEC, durability: { mode: "async", maxLagBytes: 1 } })).toBeNull();
+  expect(ruleOf("m2", { ...SHORT_SPEC, durability: { mode: "async", maxLagBytes: 1 } })).toBeNull();
 });
 
 test("F1: a standby has a rule of the other data members long before it is promoted", () => {

@@ -6,7 +6,6 @@ import {
   type StandbyStatus,
 } from "../../../../src/cluster/observation.ts";
 import { type EpochState, LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
 import { standbySettings } from "../../../../src/decision/desired-settings.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
@@ -21,6 +20,7 @@ import {
   primary,
   promises,
   reign,
+  SHORT_SPEC,
   SYSTEM,
   timeline,
 } from "../../../support/situation.ts";
@@ -168,7 +168,7 @@ test("a delayed standby that may have WAL beyond the fork reads the archive, and
   } as const;
   const postgres = received(90, { ...REPLAYING_OWN_WAL, late });
   const spec = {
-    ...DEFAULT_SPEC,
+    ...SHORT_SPEC,
     postgres: { parameters: { cluster: { restore_command: "cp" } } },
     replication: { delays: { m2: { ms: 60_000 } } },
   };

@@ -6,7 +6,6 @@ import type { Change } from "../../../../src/cluster/command.ts";
 import type { SharedLimitValues, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import { STANDBY_LIMITS } from "../../../../src/cluster/parameters/parameter-rules.ts";
 import type { SourceStatus, StandbyClusterState } from "../../../../src/cluster/site/standby-cluster.ts";
-import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { type ClusterState, memberName } from "../../../../src/cluster/state.ts";
 import { decideJob } from "../../../../src/decision/backup/decide-job.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
@@ -23,6 +22,7 @@ import {
   NOW_MS,
   primary,
   type Seen,
+  SHORT_SPEC,
   SYSTEM,
   standby,
   status,
@@ -195,7 +195,7 @@ test("rules that need a primary refuse with the code `following`", () => {
 });
 
 test("scheduled backups rest, and a full one is due after the promotion", () => {
-  const spec = { ...DEFAULT_SPEC, backups: { schedule: { full: "0 3 * * *" } } };
+  const spec = { ...SHORT_SPEC, backups: { schedule: { full: "0 3 * * *" } } };
   const position = { timeline: timeline(2), lsn: lsn(100) };
   const scheduled = accepted(STATE, { kind: "change-spec", generation: STATE.generation, spec });
   const job = (state: ClusterState, seen: Seen) =>
