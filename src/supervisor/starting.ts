@@ -113,8 +113,8 @@ export class PostgresStarter {
   }
 
   /**
-   * The module's trial does not load the operator's libraries, and one of those may object to it. So a server that
-   * exits before it has read its data is started again without the module.
+   * A server that exits before it has read its data is started again without the module, if the module may be the
+   * cause. A second start that works would not prove that, because a fault such as a taken port may have passed.
    */
   async #startWithOrWithout(
     command: readonly string[],
@@ -126,6 +126,7 @@ export class PostgresStarter {
     const attempt = await postmaster.start([...command, ...holding], isWanted, role);
     if (attempt.ok || attempt.error === "unwanted" || !attempt.error.isBeforeData || holding.length === 0)
       return attempt;
+    if (await this.cancelHold.isLoadable()) return attempt;
     const plainAttempt = await postmaster.start(command, isWanted, role);
     if (plainAttempt.ok) this.cancelHold.recordProblem(attempt.error.message);
     return plainAttempt;

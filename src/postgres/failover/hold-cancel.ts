@@ -37,6 +37,8 @@ export interface HoldCancelTrial {
   /** Only its control file is read. */
   readonly dataDirectory: string;
   readonly file: string;
+  /** The libraries to load after the module, as in `shared_preload_libraries`. */
+  readonly libraries?: string;
   /** A directory that the trial creates and removes. */
   readonly trialDirectory: string;
 }
@@ -46,7 +48,7 @@ export interface HoldCancelTrial {
  * @throws {Error} if the trial cannot be prepared, as on a full disk.
  */
 export async function tryHoldCancel(trial: HoldCancelTrial): Promise<Result<null, string>> {
-  const { binDirectory, dataDirectory, file, trialDirectory } = trial;
+  const { binDirectory, dataDirectory, file, libraries = "", trialDirectory } = trial;
   rmSync(trialDirectory, { recursive: true, force: true });
   try {
     mkdirSync(join(trialDirectory, "global"), { recursive: true, mode: 0o700 });
@@ -56,7 +58,7 @@ export async function tryHoldCancel(trial: HoldCancelTrial): Promise<Result<null
     const run = await runShortProgram([
       join(binDirectory, "postgres"),
       ...["-D", trialDirectory, "-c", "config_file=/dev/null", "-c", `data_directory=${trialDirectory}`],
-      ...["-c", "lc_messages=C", ...holdCancelArguments(file, ""), "-C", "shared_memory_size"],
+      ...["-c", "lc_messages=C", ...holdCancelArguments(file, libraries), "-C", "shared_memory_size"],
     ]);
     return run.ok ? ok(null) : err(failureMessagesOf(run.error.stderr) || run.error.message);
   } finally {

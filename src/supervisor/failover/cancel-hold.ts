@@ -19,6 +19,8 @@ import type { SupervisorComponents } from "../components.ts";
 export class CancelHold {
   readonly #components: SupervisorComponents;
   #problem: string | null = null;
+  /** The operator's `shared_preload_libraries` at the last start. */
+  #libraries = "";
   /** The last server that was seen listening. It stays after its exit, because a failover asks what it had. */
   #seen: { readonly pid: number; readonly isLoaded: boolean } | null = null;
 
@@ -41,7 +43,7 @@ export class CancelHold {
 
   /**
    * Returns the further arguments for a start with `command`. They are empty if the module is not wanted or
-   * cannot be loaded. The promise never rejects, because PostgreSQL must start in any case.
+   * cannot be written. The promise never rejects, because PostgreSQL must start in any case.
    */
   async startArguments(command: readonly string[]): Promise<readonly string[]> {
     const { configuration, paths } = this.#components;
@@ -49,15 +51,11 @@ export class CancelHold {
     if (configuration.effective?.holdsCancels !== true) return [];
     try {
       await writeHoldCancel(paths.holdCancelFile);
-      const [problem, libraries] = await Promise.all([
-        // A restart after a crash must be fast, so a module that the last server had is tried by the start itself.
-        this.#seen?.isLoaded === true ? null : this.#whyNotLoadable(),
-        runShortProgram([...command, "-C", SHARED_PRELOAD_LIBRARIES]),
-      ]);
-      if (problem !== null) this.recordProblem(problem);
+      const libraries = await runShortProgram([...command, "-C", SHARED_PRELOAD_LIBRARIES]);
       // If PostgreSQL cannot read its files, the start itself reports the error.
-      if (problem !== null || !libraries.ok) return [];
-      return holdCancelArguments(paths.holdCancelFile, libraries.value.stdout.replace(/\n$/, ""));
+      if (!libraries.ok) return [];
+      this.#libraries = libraries.value.stdout.replace(/\n$/, "");
+      return holdCancelArguments(paths.holdCancelFile, this.#libraries);
     } catch (error) {
       this.recordProblem(messageOf(error));
       return [];
@@ -69,20 +67,24 @@ export class CancelHold {
     this.#components.log.warn("supervisor.start.without-hold-cancel", { why });
   }
 
-  /** A trial that cannot be prepared proves nothing, so the start itself then tries the module. */
-  async #whyNotLoadable(): Promise<string | null> {
+  /**
+   * Checks whether PostgreSQL loads the module together with the operator's libraries, one of which may object to it.
+   * The trial needs no port and no shared memory. One that cannot be prepared does not clear the module.
+   */
+  async isLoadable(): Promise<boolean> {
     const { installation, paths, log } = this.#components;
     try {
       const trial = await tryHoldCancel({
         binDirectory: installation.binDirectory,
         dataDirectory: paths.dataDirectory,
         file: paths.holdCancelFile,
+        libraries: this.#libraries,
         trialDirectory: `${paths.trialDirectory}-module`,
       });
-      return trial.ok ? null : trial.error;
+      return trial.ok;
     } catch (error) {
       log.info("supervisor.start.hold-cancel-untried", { why: messageOf(error) });
-      return null;
+      return false;
     }
   }
 }
