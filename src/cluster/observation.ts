@@ -729,6 +729,8 @@ export interface StandbyStatus extends RunningServerStatus {
   readonly isReplayUnproven?: true;
   /** True if a query blocks replay (`max_standby_streaming_delay`). */
   readonly isHeldUp?: true;
+  /** True if the session that blocks replay ignores PostgreSQL's signals, so that no setting limits the wait. */
+  readonly hasStuckReader?: true;
   /**
    * True if replay is paused, by a user (`pg_wal_replay_pause`) or by PostgreSQL (`recovery_target_action`).
    */

@@ -58,7 +58,8 @@ export const HOLD_REMEDIES: Partial<Readonly<Record<Reason, string>>> = {
   "writes-stalled": "Repair the disk with the primary's WAL, or repair a standby so that it can take over.",
   "disk-stalled": "Repair the disk. Once PostgreSQL stops working, a standby takes over if one can.",
   "disk-full": "Free space on the primary's disk, or repair a standby that has space and can take over.",
-  "commits-stalled": "Check the network and firewall between the standbys and the primary's PostgreSQL port.",
+  "commits-stalled":
+    "Read the warnings about the standbys, or else PostgreSQL's log there, to see whether their replay is stuck or their connection fails.",
   "replay-awaited":
     "Wait: guacamole ends any pause or query that blocks the replay ('guacamole events' shows it). Starting another standby also helps.",
   "most-members-silent": "Check the network of the Raft leader ('guacamole consensus').",

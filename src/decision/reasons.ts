@@ -75,7 +75,7 @@ export const REASONS = {
   "writes-stalled": "Writes hang on the primary.",
   "disk-stalled": "The primary's disk does not respond.",
   "disk-full": "The disk is full.",
-  "commits-stalled": "Commits are blocked: the standbys are running, but cannot connect to the primary.",
+  "commits-stalled": "Commits are blocked: the standbys are running, but receive no WAL from the primary.",
   "replay-awaited": "Commits are blocked until a synchronous standby has replayed its WAL and reconnects.",
   "cohort-name-shared":
     "Two servers replicate under the same application_name. Commits do not wait for that standby until only one does.",

@@ -25,6 +25,30 @@ const IS_REPLAY_BLOCKED = `backend_type = 'startup'
       AND (wait_event_type IN ('Lock', 'BufferPin') OR wait_event = 'BufferCleanup' OR wait_event LIKE 'RecoveryConflict%')`;
 
 /**
+ * A condition on a row of `pg_stat_activity`: the session may be unable to obey a signal. While its client reads
+ * nothing, it obeys only a termination. In code that checks for no interrupts, it obeys none.
+ */
+const MAY_IGNORE_SIGNALS = `wait_event = 'ClientWrite'
+        OR (wait_event IS NULL AND state = 'active' AND query_start < statement_timestamp() - interval '5 s')`;
+
+/**
+ * An expression: WAL replay has signalled a session, and waits for it to obey. No setting limits that wait.
+ *
+ * Replay reports such a wait if all processes must close their files, or one must release a logical slot. It reports
+ * none after it has cancelled a query for a conflict, or ended the sessions of a dropped database. So a replay without a
+ * wait event is watched for a moment, to tell it from one that works.
+ */
+const WAITS_FOR_STUCK_READER = `CASE
+      WHEN NOT EXISTS (SELECT FROM pg_stat_activity WHERE ${MAY_IGNORE_SIGNALS}) THEN false
+      WHEN EXISTS (
+        SELECT FROM pg_stat_activity WHERE backend_type = 'startup' AND wait_event IN ('ProcSignalBarrier', 'ReplicationSlotDrop')
+      ) THEN true
+      WHEN NOT EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup' AND wait_event IS NULL) THEN false
+      WHEN pg_last_wal_replay_lsn() <> (SELECT pg_last_wal_replay_lsn() FROM pg_sleep(0.05)) THEN false
+      ELSE EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup' AND wait_event IS NULL)
+    END`;
+
+/**
  * A condition on a row of `pg_stat_activity`: the session is running `DROP DATABASE`. It saves the member
  * from reading all locks while nobody drops a database.
  */
@@ -55,8 +79,9 @@ export const LEAVE_DATABASE_QUERY = `
  * This is checked before the LSNs are read, so that they are at least as recent as the result of the check.
  *
  * @param walNames an SQL table expression that lists the files of `pg_wal` in the column `name`.
+ * @param hasStuckReader an SQL expression for the column `has_stuck_reader` of a standby.
  */
-const probeQuery = (walNames: string): string => `
+const probeQuery = (walNames: string, hasStuckReader: string): string => `
   WITH receiver AS MATERIALIZED (
     -- A receiver calls itself streaming, and names a timeline, as soon as it has asked. One that has asked for the rest of a record may be
     -- left waiting for ever.
@@ -105,6 +130,7 @@ const probeQuery = (walNames: string): string => `
       FROM receiver) AS receiver_upstream,
     is_standby AND EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'walreceiver') AS has_receiver,
     CASE WHEN is_standby THEN EXISTS (SELECT FROM pg_stat_activity WHERE ${IS_REPLAY_BLOCKED}) ELSE false END AS is_held_up,
+    CASE WHEN is_standby THEN ${hasStuckReader} ELSE false END AS has_stuck_reader,
     CASE WHEN is_standby THEN pg_is_wal_replay_paused() ELSE false END AS is_paused,
     CASE WHEN is_standby THEN (
       SELECT bool_or(coalesce(to_jsonb(slot)->>'synced' = 'true', false))
@@ -182,13 +208,13 @@ const probeQuery = (walNames: string): string => `
  * The probe query for the superuser. It lists the WAL files with `pg_ls_dir`, because `pg_ls_waldir()` calls
  * `stat` for each file, and there may be tens of thousands.
  */
-export const PROBE_QUERY = probeQuery("pg_ls_dir('pg_wal') AS name");
+export const PROBE_QUERY = probeQuery("pg_ls_dir('pg_wal') AS name", WAITS_FOR_STUCK_READER);
 
 /**
  * The probe query for the replication role. It relies on `pg_monitor`, which applies in every database, but
- * does not allow `pg_ls_dir`.
+ * does not allow `pg_ls_dir`. It looks for no stuck reader, because an operator may have revoked `pg_sleep`.
  */
-export const MONITOR_PROBE_QUERY = probeQuery("pg_ls_waldir()");
+export const MONITOR_PROBE_QUERY = probeQuery("pg_ls_waldir()", "false");
 
 const RECOVERY_TARGETS = ["", "_lsn", "_name", "_time", "_xid"].map((suffix) => `recovery_target${suffix}`);
 
@@ -201,16 +227,23 @@ const RECOVERY_TARGETS = ["", "_lsn", "_name", "_time", "_xid"].map((suffix) => 
  * For a tablespace, replay also waits for transactions without a snapshot. Lowering
  * `max_standby_streaming_delay` would not help, because a replay that is already waiting does not re-read it.
  *
+ * If replay waits for a session that ignores its signal, only one whose client reads nothing is terminated. That is
+ * the holder of the lock or else of the oldest snapshot, which PostgreSQL has tried to cancel.
+ *
  * A delayed standby stays paused. So does a server with a recovery target, because PostgreSQL would take the
  * end of that pause as the order to promote.
  */
 export const UNBLOCK_REPLAY_QUERY = `
-  WITH replay AS MATERIALIZED (
-    SELECT pid, wait_event_type = 'Lock' AS is_locked FROM pg_stat_activity WHERE ${IS_REPLAY_BLOCKED}
-  ), locks AS MATERIALIZED (
+  WITH locks AS MATERIALIZED (
     SELECT pid, granted, locktype,
       (locktype, database, relation, page, tuple, virtualxid, transactionid, classid, objid, objsubid)::text AS place
     FROM pg_locks
+  ), startup AS MATERIALIZED (
+    SELECT pid, coalesce(${IS_REPLAY_BLOCKED}, false) AS is_blocked,
+      coalesce(wait_event_type = 'Lock', false) OR pid IN (SELECT pid FROM locks WHERE NOT granted) AS is_locked
+    FROM pg_stat_activity WHERE backend_type = 'startup'
+  ), replay AS MATERIALIZED (
+    SELECT * FROM startup WHERE is_blocked OR ${WAITS_FOR_STUCK_READER}
   ), sessions AS MATERIALIZED (
     SELECT pid, coalesce(age(backend_xmin), -1) AS age FROM pg_stat_activity
     WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()
@@ -223,7 +256,12 @@ export const UNBLOCK_REPLAY_QUERY = `
         JOIN locks AS theirs ON theirs.place = wanted.place AND theirs.granted AND theirs.pid <> wanted.pid
       UNION
       SELECT sessions.pid FROM replay, sessions
-      WHERE NOT is_locked AND age = (SELECT max(age) FROM sessions)
+      WHERE is_blocked AND NOT is_locked AND age = (SELECT max(age) FROM sessions)
+      UNION (
+        SELECT stuck.pid FROM replay, pg_stat_activity AS stuck
+        WHERE NOT is_blocked AND NOT is_locked AND wait_event = 'ClientWrite'
+        ORDER BY age(backend_xmin) DESC NULLS LAST, query_start LIMIT 1
+      )
     )
   ), resumed AS MATERIALIZED (
     SELECT pg_wal_replay_resume()
@@ -373,6 +411,8 @@ export interface ProbeRow {
   readonly has_receiver: boolean;
   /** Whether WAL replay is blocked by a session. */
   readonly is_held_up: boolean;
+  /** Whether WAL replay waits for a session that does not obey its signal. */
+  readonly has_stuck_reader?: boolean;
   readonly is_paused: boolean;
   /**
    * Whether any of the standby's logical slots is synchronized from the primary. Null on a primary, and on a

@@ -30,6 +30,7 @@ export function parseProbeRow(row: ProbeRow): ProbedServer {
       walReceiver: walReceiver(row),
       ...(row.is_replaying_own_wal ? REPLAYING_OWN_WAL : {}),
       ...(row.is_held_up ? { isHeldUp: true } : {}),
+      ...(row.has_stuck_reader === true ? { isHeldUp: true, hasStuckReader: true } : {}),
       ...(row.is_paused ? { isPaused: true } : {}),
       ...(row.has_slot_copy == null ? {} : { logicalSlots: row.has_slot_copy ? "copies" : "own" }),
       ...(row.late === null ? {} : { late: delayedReplayStatusOf(row.late) }),

@@ -441,13 +441,15 @@ function shouldReplay({
   replayedLsn,
   isPaused,
   isHeldUp,
+  hasStuckReader,
   late,
   whyShut,
 }: StandbyStatus): boolean {
   // The status of a standby that accepts no session comes from its files, which show only the segment that is
   // being replayed.
   if (whyShut !== undefined) return false;
-  const isLagExpected = isPaused === true || isHeldUp === true || late !== undefined;
+  const isLagExpected =
+    isPaused === true || (isHeldUp === true && hasStuckReader !== true) || late !== undefined;
   return !isLagExpected && receivedLsn > replayedLsn;
 }
 

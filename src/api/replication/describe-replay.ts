@@ -36,6 +36,15 @@ export function describeReplayProblems(snapshot: ClusterSnapshot): Warning[] {
               : `'guacamole member reinit ${name}' clones it again.`,
         },
       ];
+    if (status.checks?.isReplayStuck === true && postgres.hasStuckReader === true)
+      return [
+        {
+          code: "replay-stuck",
+          member: name,
+          text: `${name} has received WAL, but replay waits for a session that PostgreSQL cannot cancel, usually because its client has stopped reading a result. ${INTERVENTION_NOTICE}`,
+          hint: `Terminate the sessions that wait for ClientWrite in pg_stat_activity on ${name}. If there are none, run 'guacamole member restart ${name}'.`,
+        },
+      ];
     if (status.checks?.isReplayStuck === true)
       return [
         {

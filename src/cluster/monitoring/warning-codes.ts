@@ -284,8 +284,8 @@ export const WARNINGS = {
     "Cancel that query (`pg_stat_activity` there), or lower `max_standby_streaming_delay`.",
   ),
   "replay-stuck": warning(
-    "A standby has replayed none of its WAL for 15 seconds, and neither a pause nor a query is the cause; or its next WAL record is damaged. It is of no use in a failover.",
-    "A standby with damaged WAL is cloned again automatically, unless its replay is paused. Otherwise check its data disk and its startup process; `guacamole member restart NAME` restarts replay.",
+    "A standby has replayed none of its WAL for 15 seconds, and neither a pause nor a query that PostgreSQL can cancel is the cause; or its next WAL record is damaged. It is of no use in a failover.",
+    "A standby with damaged WAL is cloned again automatically, unless its replay is paused. Otherwise terminate its sessions that wait for `ClientWrite`, or check its data disk and its startup process; `guacamole member restart NAME` restarts replay.",
   ),
   "replay-slow": warning(
     "A standby has so much WAL left to replay that a failover would wait for more than five seconds. No commit is at risk.",
