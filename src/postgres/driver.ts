@@ -1,6 +1,7 @@
 /** Adapts the SQL driver to callers that retry by themselves, and that must know what became of a statement. */
 import { subscribe } from "node:diagnostics_channel";
 import postgres from "postgres";
+import { filterEnvironment, isLibpqVariable } from "../system/program.ts";
 
 const TOO_MANY_CONNECTIONS = "53300";
 /** While a pool cannot grow, its queries share the connections that it has for this long. */
@@ -27,30 +28,41 @@ subscribe("tracing:postgres:connect:error", (login) => {
 });
 
 /**
+ * Creates a plain pool of the driver that only `options` configure. The driver reads a variable such as `PGSSLMODE` for
+ * nearly each of its options, but only during this call. Those variables are meant for psql or for an application.
+ */
+export function plainPool(options: postgres.Options<Record<string, never>>): postgres.Sql {
+  const { env } = process;
+  process.env = filterEnvironment(env, (name) => !isLibpqVariable(name));
+  try {
+    return postgres(options);
+  } finally {
+    process.env = env;
+  }
+}
+
+/**
  * Creates a pool, which does not connect until its first query. A query fails at once if the server has no
  * free connection. The driver alone would repeat that login until `connect_timeout`, or for ever without one,
  * and so would burden a full server, and make it look like one that hangs.
  */
 export function openPool(options: postgres.Options<Record<string, never>>): postgres.Sql {
-  const sql: postgres.Sql = postgres({
-    // The driver would otherwise take these from variables that are meant for psql, such as PGSSLMODE. It
-    // cannot use GSSAPI anyway, so every method remains allowed.
-    ssl: false,
-    channel_binding: "prefer",
-    require_auth: "!gss",
+  const sql: postgres.Sql = plainPool({
     // A parameter has the type of its value, so that a query needs no cast for a boolean.
     infer: true,
     ...options,
     backoff: () => {
-      // The callers retry when there is a reason to, so the driver must not wait before it reconnects.
-      if (errorCode(lastLoginError) !== TOO_MANY_CONNECTIONS) return 0;
+      // The callers retry when there is a reason to, so the driver must not wait before it reconnects. But while
+      // another connection is busy, the driver repeats a refused login by itself.
+      const seconds = sql.options.max === 1 ? 0 : POOL_BACKOFF_SECONDS;
+      if (errorCode(lastLoginError) !== TOO_MANY_CONNECTIONS) return seconds;
       // The driver has no option for this. Its next step compares the time of its failures with this limit.
       const limit = sql.options.connect_timeout;
       sql.options.connect_timeout = -1;
       queueMicrotask(() => {
         if (limit !== -1) sql.options.connect_timeout = limit;
       });
-      return sql.options.max === 1 ? 0 : POOL_BACKOFF_SECONDS;
+      return seconds;
     },
   });
   return sql;

@@ -9,7 +9,7 @@
 import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
 import { within } from "../base/within.ts";
-import { openPool } from "./driver.ts";
+import { openPool, plainPool } from "./driver.ts";
 
 export interface LedgerServer {
   readonly name: string;
@@ -282,7 +282,7 @@ function isReadOnly(error: unknown): boolean {
 }
 
 function connect(options: LedgerOptions, server: LedgerServer): Sql {
-  return postgres({
+  return plainPool({
     host: server.host,
     port: server.port,
     username: options.username,

@@ -47,10 +47,26 @@ describePrimary((primary) => {
   );
 
   test("variables that are meant for psql keep no session out", async () => {
-    const variables = { PGSSLMODE: "require", PGCHANNELBINDING: "require", PGREQUIREAUTH: "scram-sha-256" };
+    const variables = {
+      PGSSLMODE: "require",
+      PGCHANNELBINDING: "require",
+      PGREQUIREAUTH: "scram-sha-256",
+      PGTARGETSESSIONATTRS: "standby",
+      PGQUERY_TIMEOUT: "0.001",
+    };
     Object.assign(process.env, variables);
     await using sql = open("postgres");
+    expect(process.env).toMatchObject(variables);
     for (const name of Object.keys(variables)) delete process.env[name];
-    expect(await failureOf(sql.unsafe("SELECT"))).toBeNull();
+    expect(await failureOf(sql.unsafe("SELECT pg_sleep(0.05)"))).toBeNull();
+  });
+
+  test("a pool pauses before it repeats a refused login, and a single session does not", async () => {
+    const pauseOf = async (connections: number) => {
+      await using sql = open("no_such_role", { connections });
+      expect(await failureOf(sql.unsafe("SELECT"))).toBeInstanceOf(Error);
+      return (sql.options.backoff as (attempt: number) => number)(1);
+    };
+    expect([await pauseOf(1), await pauseOf(4)]).toEqual([0, 0.1]);
   });
 });
