@@ -50,7 +50,7 @@ export interface SideLoop {
   readonly retryMs?: number | readonly [first: number, last: number];
   /**
    * Whether the loop fails whenever the local PostgreSQL does. PostgreSQL's failure has its own warnings, so
-   * this loop raises none meanwhile.
+   * an error of this loop is no failure meanwhile, and is only retried.
    */
   readonly needsPostgres?: boolean;
   /**
@@ -96,6 +96,8 @@ interface DriverDependencies {
    * the interval is unknown.
    */
   readonly calmMs?: () => number | null;
+  /** Returns whether the local PostgreSQL served the member at its last check. If absent, it counts as serving. */
+  readonly isPostgresUsable?: () => boolean;
 }
 
 /**
@@ -126,8 +128,16 @@ export class SideLoops {
    */
   calmMs: () => number | null = () => null;
 
-  constructor({ clock, log }: Omit<DriverDependencies, "calmMs">) {
-    this.#dependencies = { clock, log, calmMs: () => this.calmMs() };
+  /** Returns the member's newest status. It is set once the member belongs to a cluster. */
+  status: (() => MemberStatus | null) | null = null;
+
+  constructor({ clock, log }: Pick<DriverDependencies, "clock" | "log">) {
+    this.#dependencies = {
+      clock,
+      log,
+      calmMs: () => this.calmMs(),
+      isPostgresUsable: () => this.status === null || isPostgresUsable(this.status()),
+    };
   }
 
   /** Registers the loops. They contribute to the member's status from now on, but run only after `start`. */
@@ -158,11 +168,12 @@ export class SideLoops {
     for (const driver of this.#drivers.values()) {
       const { name, needsPostgres, failureEvent } = driver.loop;
       if (driver.loop.reports !== undefined) reports.push(driver.reports());
+      // An outage of PostgreSQL must not count towards the time after which a failure becomes a warning.
+      if (needsPostgres === true && !isPostgresUsable(status)) driver.forgetFailure();
       const { failure } = driver;
       if (failure === null || nowMs - failure.sinceMs < WARN_AFTER_MS || failureEvent !== undefined) continue;
       if (driver.loop.isBestEffort?.() === true) continue;
-      if (needsPostgres !== true || isPostgresUsable(status))
-        failingLoops.push({ name, problem: failure.problem });
+      failingLoops.push({ name, problem: failure.problem });
     }
     return failingLoops.length === 0 ? reports : [...reports, { failingLoops }];
   }
@@ -238,6 +249,10 @@ export class LoopDriver implements LoopControl {
     this.#wakeableLoop.wake();
   }
 
+  forgetFailure(): void {
+    this.#failure = null;
+  }
+
   trackBackgroundWork(work: Promise<void>): Promise<void> {
     this.#backgroundWorkCount += 1;
     return work
@@ -306,7 +321,7 @@ export class LoopDriver implements LoopControl {
   }
 
   #failOutsideIteration(error: unknown): void {
-    if (this.#failure === null) this.wake();
+    if (this.#failure === null && this.#retryMs === 0) this.wake();
     this.#fail(error);
   }
 
@@ -316,11 +331,15 @@ export class LoopDriver implements LoopControl {
     if (this.#phase === "stopped") return;
     const { name: loop, failureEvent = "loop.failed" } = this.loop;
     const problem = shortenMessage(maskedText(messageOf(error)));
+    const isBug = error instanceof TypeError || error instanceof AssertionError;
+    if (!isBug && this.loop.needsPostgres === true && this.#dependencies.isPostgresUsable?.() === false) {
+      this.#dependencies.log.debug("loop.awaits-postgres", { loop, problem });
+      return;
+    }
     const nowMs = this.#dependencies.clock.nowMs();
     const isAlreadyLogged =
       problem === this.#lastProblem?.problem &&
       (this.#failure !== null || nowMs - this.#lastProblem.atMs < LOG_AGAIN_AFTER_MS);
-    const isBug = error instanceof TypeError || error instanceof AssertionError;
     const level = !isBug && this.loop.isBestEffort?.() === true ? "info" : "warn";
     if (!isAlreadyLogged)
       this.#dependencies.log[level](failureEvent, {

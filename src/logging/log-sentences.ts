@@ -120,6 +120,7 @@ const SENTENCES = Object.entries({
   "kubernetes.(.*not-.*|spec-notices)": "A Kubernetes Service or the chart's settings need attention.",
   "kubernetes.sessions-ended":
     "This former primary has ended {ended} sessions, which may have come through the Service {service}.",
+  "loop.awaits-postgres": "The background task '{loop}' waits until PostgreSQL accepts its sessions.",
   "loop.failed": "The background task '{loop}' failed, and is retried.",
   "loop.recovered": "The background task '{loop}' works again.",
   "(not-removed|not-trimmed|(spare|file)-left|retention.failed)":

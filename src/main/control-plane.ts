@@ -328,6 +328,7 @@ async function startLoops(
     gauges,
   ].filter((loop) => loop !== null);
   sideLoops.calmMs = () => idleCheckIntervalMsOf(consensus.state.spec.timing);
+  sideLoops.status = () => memberLoop.status;
   sideLoops.add(...loops);
   // The member's loop starts first, so that it is the first listener to be notified of each step of a
   // failover.

@@ -11,11 +11,12 @@ function fail(message = "planted"): never {
   throw new Error(message);
 }
 
-function running(clock: CountingClock, loop: SideLoop) {
+function running(clock: CountingClock, loop: SideLoop, own: () => MemberStatus = () => WELL) {
   const logged: string[] = [];
   const note = (event: string) => void logged.push(event);
   const listeners = new Set<() => void>();
   const loops = new SideLoops({ clock, log: { error: note, warn: note, info: note, debug: note } });
+  loops.status = own;
   loops.add(loop);
   loops.start({
     onChange: (listener) => {
@@ -23,7 +24,7 @@ function running(clock: CountingClock, loop: SideLoop) {
       return () => listeners.delete(listener);
     },
   });
-  const failing = (own: MemberStatus = WELL) => loops.reports(own).flatMap((each) => each.failingLoops ?? []);
+  const failing = (seen = own()) => loops.reports(seen).flatMap((each) => each.failingLoops ?? []);
   /** The member publishes its status meanwhile. */
   const pass = async (seconds: number) => {
     for (let half = 0; half < 2 * seconds; half += 1) {
@@ -104,9 +105,22 @@ test("a loop that needs PostgreSQL leaves it to the warnings of PostgreSQL, and 
   const turn = () => fail("host=db password=secret");
   const { failing, pass } = running(clock, { name: "odd", needsPostgres: true, iterate: turn });
   await pass(11);
-  expect(failing(status("m1", { postgres: { kind: "absent" } }))).toEqual([]);
-  expect(failing({ ...WELL, entry: { why: "locked out", remedy: "" } })).toEqual([]);
   expect(failing()).toEqual([{ name: "odd", problem: expect.not.stringContaining("secret") }]);
+  expect(failing({ ...WELL, entry: { why: "locked out", remedy: "" } })).toEqual([]);
+});
+
+test("a loop that meets a stopped PostgreSQL has not failed, and is not warned of when it starts", async () => {
+  using clock = new CountingClock(0);
+  let own = status("m1", { postgres: { kind: "absent" } });
+  const loop = { name: "odd", needsPostgres: true, retryMs: 5_000, iterate: () => fail() };
+  const { logged, failing, pass } = running(clock, loop, () => own);
+  await pass(31);
+  expect(new Set(logged)).toEqual(new Set(["loop.awaits-postgres"]));
+  own = WELL;
+  await pass(9);
+  expect(failing()).toEqual([]);
+  await pass(7);
+  expect(failing()).toEqual([{ name: "odd", problem: "planted" }]);
 });
 
 test.each([
