@@ -22,10 +22,12 @@ export function describeEachLoss(snapshot: ClusterSnapshot): PredictionDocument[
   });
 }
 
-/** Checks whether the primary was last seen without the module that holds cancel requests. */
+/** Checks whether the primary was last seen without the module that holds cancel requests, or was never seen. */
 function isCancelUnheld(snapshot: ClusterSnapshot): boolean {
   const { reign } = snapshot.state;
-  return reign !== null && statusOf(snapshot, reign.primaryId)?.cancelHold?.isLoaded === false;
+  if (reign === null) return false;
+  const status = statusOf(snapshot, reign.primaryId);
+  return status === null || status.cancelHold?.isLoaded === false;
 }
 
 /** Says why writes have stopped, or why it is unknown whether they have. */

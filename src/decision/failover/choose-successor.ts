@@ -24,7 +24,6 @@ import {
   hasShutdownRecord,
   isVerifyingWal,
   type Permit,
-  type Proof,
   permitByConsent,
   permitForRestore,
   promotableMembers,
@@ -62,6 +61,7 @@ import {
 } from "./offer-loss.ts";
 import { knownPrimaryLsn } from "./primary-position.ts";
 import { waitForPrimaryUntilMs } from "./recovering.ts";
+import { describeSnapshotDoubt } from "./snapshot-doubt.ts";
 
 /** The chosen successor, or the reason why none can be chosen yet. */
 export type Succession =
@@ -342,14 +342,19 @@ function choose(
     timelines: permit.pledge.timelines,
     cohort: nextSyncStandbys(view, reign, permit.pledge, candidates),
     passedOver: describePassedOver(view, permit.pledge, candidates),
-    loss: describeLoss(view, reign, permit.proof),
+    loss: describeLoss(view, reign, permit, candidates),
   };
 }
 
-function describeLoss(view: ClusterView, reign: EpochState, proof: Proof): string | null {
+function describeLoss(
+  view: ClusterView,
+  reign: EpochState,
+  { proof, pledge }: Permit<Candidate>,
+  candidates: readonly Candidate[],
+): string | null {
   switch (proof.kind) {
     case "old-primary":
-      return null;
+      return describeSnapshotDoubt(view, reign, pledge, candidates);
     case "quorum":
       return describeAsyncCommitLoss(
         view.primariesSeen?.find(({ epoch }) => epoch === reign.epoch)?.status.postgres,

@@ -22,7 +22,7 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
     try {
       const server = await farm.addPrimary("m1");
       await server.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
-      const markFile = `/tmp/gcm-failed-once-${process.pid}-${installation.major}`;
+      const markFile = join(dirname(server.paths.dataDirectory), "failed-once");
       const file = join(dirname(server.paths.dataDirectory), "once.so");
       const parameters = { shared_preload_libraries: compileLibrary(file, failingOnce(markFile)) };
       const settings = { ...server.settings({ parameters }), holdsCancels: true } as const;

@@ -178,6 +178,10 @@ test("replay is stuck once a whole record has waited, wherever later WAL ends", 
   expect([isStuck(0, endOfPage), isStuck(60_000, endOfPage)]).toEqual([false, false]);
   expect([isStuck(61_000, endOfPage + 8), isStuck(80_000, 2 * endOfPage)]).toEqual([false, true]);
   expect(isStuck(81_000, 2 * endOfPage + 8, { isPaused: true })).toBe(false);
+  const staysStuck = (fromMs: number, more: object) =>
+    isStuck(fromMs, endOfPage + 8, more) || isStuck(fromMs + 60_000, endOfPage + 8, more);
+  expect(staysStuck(100_000, { isHeldUp: true })).toBe(false);
+  expect(staysStuck(200_000, { isHeldUp: true, hasStuckReader: true })).toBe(true);
 });
 
 test("HealthChecks goes on asking, and counting, while the supervisor does not answer", async () => {

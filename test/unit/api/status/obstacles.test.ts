@@ -1,13 +1,18 @@
 import { expect, test } from "bun:test";
+import { CANCELLED_LOSS_CLAUSE } from "../../../../src/api/failover/cancel-hold-texts.ts";
+import { explanationSentenceOf } from "../../../../src/api/failover/describe-prediction.ts";
 import { describeRulesNotInForce } from "../../../../src/api/hba/describe-hba.ts";
 import { adviceOnAlterSystem } from "../../../../src/api/parameters/describe-alter-system.ts";
 import { describeLostSlots } from "../../../../src/api/replication/describe-lost-slots.ts";
+import { describeReplayProblems } from "../../../../src/api/replication/describe-replay.ts";
 import { describeObstacles, remedyForObstacles } from "../../../../src/api/status/describe-obstacles.ts";
 import { describeWarnings } from "../../../../src/api/status/warnings.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { type TransactionIdAges, wraparoundOf } from "../../../../src/cluster/status/obstacles.ts";
 import { OLD_PARAMETERS_SUFFIX } from "../../../../src/cluster/status/start-failure.ts";
 import { type ClusterSnapshot, writability } from "../../../../src/decision/cluster-snapshot.ts";
+import type { ExplainedLoss } from "../../../../src/decision/failover/explain.ts";
+import { holdRemedyOf } from "../../../../src/decision/hold-remedies.ts";
 import { regex, wording } from "../../../support/wording/wording.ts";
 import {
   createFake,
@@ -46,6 +51,25 @@ test("where commits wait for standbys, what keeps these away is the way out, and
   const unresolved = seeing({}, { obstacles: { upstream, names } });
   expect(codesOf(unresolved)).toEqual(["name-unresolved"]);
   expect(remedyForObstacles(unresolved, "quorum-lost", "usual")).toContain(wording("host-name-of", "m1"));
+});
+
+test("without a failed connection, the network is not blamed, and a stuck reader is named", () => {
+  const postgres = { ...STANDBY, isHeldUp: true, hasStuckReader: true } as MemberStatus["postgres"];
+  const stuck = seeing({}, { postgres, checks: { isReplayStuck: true } } as Partial<MemberStatus>);
+  const remedy = remedyForObstacles(stuck, "commits-stalled", holdRemedyOf("commits-stalled", false));
+  expect(remedy).not.toMatch(/network|firewall/);
+  expect(describeReplayProblems(stuck)).toMatchObject([
+    { code: "replay-stuck", member: "m2", hint: expect.stringContaining("ClientWrite") },
+  ]);
+});
+
+test("a prediction denies no loss for a primary that was never seen", () => {
+  const failover = { outcome: "failover", reason: null, detail: null, successorId: M2, loss: null } as const;
+  const explained = { ...failover, writableAfterMs: null } as ExplainedLoss;
+  const seen = seeing({ cancelHold: { isLoaded: true } });
+  const unseen = { ...seen, observations: new Map([...seen.observations].filter(([id]) => id !== M1)) };
+  expect(explanationSentenceOf(seen, explained, [M1])).not.toContain(CANCELLED_LOSS_CLAUSE);
+  expect(explanationSentenceOf(unseen, explained, [M1])).toContain(CANCELLED_LOSS_CLAUSE);
 });
 
 test("servers that do not start get the command that changes a parameter, and no restore if none is missing", () => {

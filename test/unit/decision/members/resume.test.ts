@@ -127,6 +127,25 @@ describe("the leader", () => {
       );
   });
 
+  test("records a possible loss if an operator's failover goes on without those standbys", () => {
+    const pledged = (end: number): Seen => ({ ...at(end), promises: { pledgedEpoch: epoch(1) } });
+    const lossOf = (bootId: string, seen: Record<string, Seen>) => {
+      const resume = { ...ALLOWED, endLsn: lsn(320), bootId };
+      const fence = { kind: "fence", epoch: epoch(1), reason: "operator", preferredId: null } as const;
+      const fenced = apply(stateWith(resume), command("a", fence)).state as ClusterState;
+      const decision = decideCluster(clusterView(fenced, seen, { fenceSinceMs: NOW_MS - 600_000 }));
+      if (decision.kind !== "propose" || decision.change.kind !== "appoint") throw new Error(decision.reason);
+      return decision.change.loss;
+    };
+    const seen = { m1: pledged(320), m2: pledged(320) };
+    expect(lossOf("earlier", seen)).toBe(
+      "if the volume of m1 was restored from a snapshot, later commits are only on m3",
+    );
+    expect(lossOf("earlier", { ...seen, m3: pledged(320) })).toBeUndefined();
+    expect(lossOf("earlier", { ...seen, m1: pledged(900) })).toBeUndefined();
+    expect(lossOf("boot-m1", seen)).toBeUndefined();
+  });
+
   test("records where the checkpoint ends, if the files show that and all members know the field", () => {
     const recorded = (featureLevel: number, m1: Seen) => {
       const state = stateWith(undefined, { featureLevel });
