@@ -31,6 +31,7 @@ const LISTING_SESSION_SETTINGS = {
   session_replication_role: "replica",
   lock_timeout: "1000",
   work_mem: "64MB",
+  temp_file_limit: "-1",
 };
 
 /**
@@ -42,7 +43,7 @@ const blockBitmapWhere = (condition: string) => `
 
 // Lists the buffered blocks by file range, hottest range first. `LOAD` comes first, because it fails without
 // writing WAL if the library is missing. The function is called in a select list, where it streams its rows.
-// In `FROM`, the rows would fill a temporary file.
+// In `FROM`, the rows would fill a temporary file. From PostgreSQL 19 on they do so anyway, so the session has no limit for it.
 const LIST_SCRIPT = `
   LOAD '$libdir/pg_buffercache';
   BEGIN;
