@@ -9,8 +9,8 @@
 # With MINIMAL=yes, or on a base without apt, only the packages that other arguments name are installed.
 # A program that a base has already stays as it is: pgBackRest, for one, must have the version of its repository's host.
 
-ARG BASE_IMAGE=debian:bookworm-slim
-ARG POSTGRES_IMAGE=postgres:18
+ARG BASE_IMAGE=docker.io/library/debian:trixie-slim
+ARG POSTGRES_IMAGE=docker.io/library/postgres:18-trixie
 
 FROM ${BASE_IMAGE} AS sidecar
 ARG MINIMAL=no

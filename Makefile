@@ -71,14 +71,13 @@ release: export RELEASE_RESULTS := $(value RESULTS)
 release: export RELEASE_UNTESTED := $(value UNTESTED)
 
 BUILDER ?= $(firstword $(shell for tool in buildah podman docker; do command -v $$tool; done))
-BASE_IMAGE ?= debian:bookworm-slim
-POSTGRES_IMAGE ?= postgres:18
+# The bases name one Debian release, because another may sort text differently. Debian's podman resolves no short name.
+BASE_IMAGE ?= docker.io/library/debian:trixie-slim
+POSTGRES_IMAGE ?= docker.io/library/postgres:18-trixie
 IMAGE ?= guacamole:$(VERSION)
 # The directory with the executable, which also gets its licences and its SBOM.
 IMAGE_CONTEXT := dist
-# A release's images begin with the newest bases of one Debian release, because another may sort text differently.
-release: export BASE_IMAGE := docker.io/library/debian:trixie-slim
-release: export POSTGRES_IMAGE := docker.io/library/postgres:18-trixie
+# A release's images begin with the newest bases.
 release: export BUILDER := podman
 release: export BUILDER_ARGS := --pull=always --no-cache
 RELEASE_TAG = $(subst ~,-,$(RELEASE_VERSION))

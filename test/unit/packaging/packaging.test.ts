@@ -45,3 +45,16 @@ test.each(["guacamole.service", "guacamole-handover.service"])(
     expect(unit.filter((line) => !/^(?:#.*|\[\w+\]|\w+=[^#]*|)$/.test(line))).toEqual([]);
   },
 );
+
+test.each(["Makefile", "Containerfile"])(
+  "the base images in %s name their registry and their Debian release",
+  (file) => {
+    const lines = readFileSync(join(ROOT, file), "utf8").matchAll(
+      /^(?:ARG )?(?:BASE|POSTGRES)_IMAGE ?\??= ?(.+)$/gm,
+    );
+    expect([...lines].map(([, image]) => image)).toEqual([
+      "docker.io/library/debian:trixie-slim",
+      "docker.io/library/postgres:18-trixie",
+    ]);
+  },
+);
