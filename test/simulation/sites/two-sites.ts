@@ -29,7 +29,13 @@ const AWAY_MS_MAX = 6_000;
 const STEP_MS_MAX = 150;
 const LONG_STEP_MS = 400;
 const LAG_MS = 300;
+/** This outlasts a handover, and a failover after it that waits for a lease. */
+const LEASED_AWAY_MS_MAX = 12_000;
 const LATE_PLEDGE_MS = 450;
+
+function awayMsMaxOf({ state }: Site): number {
+  return isAsyncDurability(state.spec) ? LEASED_AWAY_MS_MAX : AWAY_MS_MAX;
+}
 
 export class TwoSites {
   readonly trace: string[] = [];
@@ -192,7 +198,7 @@ export class TwoSites {
     if (site.writer === null || this.#lagging !== null) return;
     this.#lagging = hosts.find(({ id }) => id !== state.following?.headId) ?? null;
     world.later(world.leader, LAG_MS, () => handOver(site));
-    world.later(world.leader, AWAY_MS_MAX, () => {
+    world.later(world.leader, awayMsMaxOf(site), () => {
       this.#lagging = null;
     });
   }
@@ -218,14 +224,15 @@ export class TwoSites {
     const isSettled = change.kind === "settle-cohort" && reign?.reason === "site-promoted";
     const first = isAsyncDurability(spec) ? (isSettled ? reign.primaryId : null) : appointed;
     for (const host of hosts)
-      if (host.id === first) world.later(host, STEP_MS_MAX, () => this.#powerOff(site, host));
+      if (host.id === first)
+        world.later(host, STEP_MS_MAX, () => this.#powerOff(site, host, awayMsMaxOf(site)));
   }
 
-  #powerOff({ world, faults }: Site, host: Host): void {
+  #powerOff({ world, faults }: Site, host: Host, awayMsMax = AWAY_MS_MAX): void {
     if (!host.isUp) return;
     world.note(`${host.name} dies`);
     losePower(host);
-    world.later(host, this.#chance.share() * AWAY_MS_MAX, () => faults.boot(host));
+    world.later(host, this.#chance.share() * awayMsMax, () => faults.boot(host));
   }
 
   #killMember({ world, faults }: Site, host: Host): void {
