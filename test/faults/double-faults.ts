@@ -91,6 +91,7 @@ export const DOUBLE_FAULTS: readonly Fault[] = [
   {
     name: "supervisor of a standby frozen, and then the primary's host dies",
     expects: "failover",
+    degrades: true,
     inject: killBesideHungSupervisor,
   },
   {

@@ -22,10 +22,12 @@ import { PatientCluster } from "../support/patient-cluster.ts";
 import { nextPort } from "../support/ports-in-turn.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";
 import { remember, removed } from "../support/runner/left-behind.ts";
+import { SHORT_HEARTBEAT_TIMEOUT_MS } from "../support/short-timeout.ts";
 import { bareEnvironment, testedBinary } from "../support/tested-binary.ts";
 import { checkPrimary, type Health } from "./health-check.ts";
 import { type Part, processesOf, signalPart } from "./host-processes.ts";
 import { type Acknowledgement, findBroken, keyOf, lost } from "./judge.ts";
+import { PINNED_SCHEMA, PinnedWriters } from "./pinned-writers.ts";
 import { type Login, type RecordedServer, Recorder } from "./recorder.ts";
 import { SetReaders } from "./set-readers.ts";
 
@@ -35,8 +37,8 @@ export interface FaultClusterOptions {
   readonly enter?: (name: string) => readonly string[];
   /** Instead of PostgreSQL's own directory of programs. */
   readonly binDirectory?: string;
-  /** It keeps the patience of a new cluster. Absent: it has the times of `lan`, with which a short fault causes a failover. */
-  readonly isPatient?: true;
+  /** It keeps the heartbeat timeout of a new cluster. Otherwise it has the same rules with a short timeout, so that a short fault causes a failover. */
+  readonly keepsTiming?: true;
   /** Asked for once it is whole. */
   readonly topology?: TopologyChange;
   /** Directories that go with it. */
@@ -62,6 +64,7 @@ export class FaultCluster {
   readonly servers: readonly RecordedServer[];
   readonly recorder: Recorder;
   readonly setReaders: SetReaders;
+  readonly pinnedWriters: PinnedWriters;
   readonly #belongings: readonly string[];
 
   private constructor(options: FaultClusterOptions) {
@@ -88,6 +91,7 @@ export class FaultCluster {
     });
     this.servers = servers;
     this.recorder = new Recorder(servers, LOGIN, (name) => this.health(this.local.member(name)));
+    this.pinnedWriters = new PinnedWriters(this.recorder);
     this.setReaders = new SetReaders(this.recorder, servers, LOGIN, async (name) => {
       return (await this.health(this.local.member(name))) === "writable";
     });
@@ -114,11 +118,12 @@ export class FaultCluster {
       const { socketDirectory, postgresPort: port } = primary;
       await createLedgerDatabase({ ...LOGIN, socketDirectory, port });
       await recorder.prepare(primary.name);
-      const refusal = await made.sql(primary, LOAD_SCHEMA.join("; "));
+      const refusal = await made.sql(primary, [...LOAD_SCHEMA, PINNED_SCHEMA].join("; "));
       if (refusal !== "") throw new Error(`the tables of the loads: ${refusal}`);
       recorder.start();
       made.setReaders.start();
-      if (options.isPatient !== true) await primary.api.patch("/v1/topology", { timing: { profile: "lan" } });
+      if (options.keepsTiming !== true)
+        await primary.api.patch("/v1/topology", { timing: { suspectMs: SHORT_HEARTBEAT_TIMEOUT_MS } });
       if (options.topology !== undefined) await primary.api.patch("/v1/topology", options.topology);
       await made.untilWhole();
       return made;
@@ -139,6 +144,10 @@ export class FaultCluster {
 
   hostOf(member: LocalMember): NamespaceHost {
     return defined(this.network.hosts[this.members.indexOf(member)], `${member.name} has a host`);
+  }
+
+  serverOf(member: LocalMember): RecordedServer {
+    return defined(this.servers[this.members.indexOf(member)], `${member.name} has a server`);
   }
 
   pids(member: LocalMember, part: Part): readonly number[] {
@@ -307,7 +316,7 @@ export class FaultCluster {
   }
 
   async remove(): Promise<void> {
-    await Promise.all([this.recorder.stop(), this.setReaders.stop()]);
+    await Promise.all([this.recorder.stop(), this.setReaders.stop(), this.pinnedWriters.stop()]);
     for (const member of this.members) await this.killAllOf(member);
     unmountBelow(this.local.root);
     await this.local.remove();

@@ -9,6 +9,7 @@ export type Setup =
   | "three"
   | "five"
   | "three, async"
+  | "three, lan"
   | "three, patient"
   | "three, patient, async"
   | "three, small disks"
@@ -61,12 +62,14 @@ export interface Fault {
   readonly expects: Expectation;
   /** `async` durability: what was acknowledged may be gone, and is counted instead. */
   readonly mayLose?: boolean;
+  /** It allows `degrade` for a while, so a row that a client has only looked up may be lost. */
+  readonly degrades?: true;
   /** No primary outlives its reign, so that not even a read may be stale. */
   readonly endsPrimary?: boolean;
   /** Applications work beside the writers. `unhindering`: none keeps others out, since the fault needs SQL for its preparation. */
   readonly load?: "any" | "unhindering";
   /** No client works while it happens. Absent: the seed decides. */
-  readonly isQuiet?: true;
+  readonly isQuiet?: boolean;
   /** Its preparation waits for acknowledged rows, so a quiet phase begins only after it. */
   readonly needsWriters?: true;
   inject(scene: Scene): Promise<Injected> | Injected;

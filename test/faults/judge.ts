@@ -176,7 +176,7 @@ function describe(each: Acknowledgement): string {
   return `${keyOf(each)} (by ${server} on timeline ${timeline}, sent at ${sent} ms, answered at ${answered} ms)`;
 }
 
-function complain(what: string, findings: readonly string[]): readonly string[] {
+export function complain(what: string, findings: readonly string[]): readonly string[] {
   if (findings.length === 0) return [];
   const more = findings.length > SHOWN_MAX ? `; and ${findings.length - SHOWN_MAX} more` : "";
   return [`${findings.length} × ${what}: ${findings.slice(0, SHOWN_MAX).join("; ")}${more}`];

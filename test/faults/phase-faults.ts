@@ -63,6 +63,8 @@ async function dieInRewind(scene: Scene): Promise<Injected> {
   const { cluster, primary } = scene;
   isolate(scene, primary, cluster.othersThan(primary));
   await realClock.sleep(APART_MS);
+  // Soon after another failover the heartbeat timeout is doubled.
+  await appointedAfter(scene);
   cluster.network.mend();
   return dieWhile(scene, primary, "rewind");
 }

@@ -25,5 +25,11 @@ testGroups({
     "checkpoints stall while much WAL is written",
     "host of the primary dies after much WAL",
   ],
+  "waiting commits": [
+    "commits wait on an isolated primary that is crowded",
+    "commits wait on an isolated primary whose PostgreSQL is killed",
+    "commits wait on an isolated primary whose host restarts",
+  ],
+  lan: ["host of the primary cut off (lan)", "all killed on the primary's host, and started at once (lan)"],
   async: ["member of the primary frozen (async)", "host of the primary cut off (async)"],
 });

@@ -46,7 +46,7 @@ const READ_EVERY_MS = 100;
 const CHECK_EVERY_MS = 100;
 const ANSWER_MS_MAX = 1_000;
 /** For the books themselves: a busy machine is no reason to lose them. */
-const PATIENT_CONNECT_SECONDS = 30;
+export const PATIENT_CONNECT_SECONDS = 30;
 const WRITE_MS_MAX = 1_500;
 /** This is far shorter than any heartbeat timeout, so the cancel reaches a primary that is not fenced yet. */
 const CANCEL_AFTER_MS = 200;
@@ -310,7 +310,12 @@ export class Recorder {
 }
 
 /** One connection, made when it is first used, and anew where it ended. */
-export function connect({ host, port }: RecordedServer, login: Login, withinSeconds = 1): Sql {
+export function connect(
+  { host, port }: RecordedServer,
+  login: Login,
+  withinSeconds = 1,
+  more: { readonly keep_alive?: number } = {},
+): Sql {
   return postgres({
     host,
     port,
@@ -323,6 +328,7 @@ export function connect({ host, port }: RecordedServer, login: Login, withinSeco
     max_lifetime: null,
     fetch_types: false,
     onnotice: () => {},
+    ...more,
   });
 }
 

@@ -27,14 +27,14 @@ const DATA_MEGABYTES = 700;
 const SMALL_MEGABYTES = 1_500;
 export const SMALL_WAL_MEGABYTES = 640;
 const OWN_MEGABYTES = 48;
-/** The next member must be up within it, beside other tests on two cores too; what is frozen stays so for longer. */
-const ASYNC_LEASE_MS = 6_000;
 const AS_POSTGRES = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups"];
 
 export function bringUp(setup: Setup): Promise<FaultCluster> {
   switch (setup) {
     case "three":
       return FaultCluster.bringUp({ size: 3 });
+    case "three, lan":
+      return FaultCluster.bringUp({ size: 3, topology: { timing: { profile: "lan" } } });
     case "five":
       return FaultCluster.bringUp({
         size: 5,
@@ -43,10 +43,7 @@ export function bringUp(setup: Setup): Promise<FaultCluster> {
     case "three, async":
       return FaultCluster.bringUp({
         size: 3,
-        topology: {
-          durability: { mode: "async", maxLagBytes: 64 * 1024 * 1024 },
-          timing: { leaseMs: ASYNC_LEASE_MS },
-        },
+        topology: { durability: { mode: "async", maxLagBytes: 64 * 1024 * 1024 } },
         // As PostgreSQL's own user: the supervisor has to start a member again that hangs, and cannot touch root's.
         prepare: (member) => {
           const { uid, gid } = statSync(placeOf(member));
@@ -67,11 +64,11 @@ export function bringUp(setup: Setup): Promise<FaultCluster> {
     case "three, disks that stall":
       return FaultCluster.bringUp({ size: 3, prepare: mountFreezable });
     case "three, patient":
-      return FaultCluster.bringUp({ size: 3, isPatient: true, prepare: mountFreezable });
+      return FaultCluster.bringUp({ size: 3, keepsTiming: true, prepare: mountFreezable });
     case "three, patient, async":
       return FaultCluster.bringUp({
         size: 3,
-        isPatient: true,
+        keepsTiming: true,
         topology: { durability: { mode: "async", maxLagBytes: 64 * 1024 * 1024 } },
         prepare: mountFreezable,
       });

@@ -12,7 +12,7 @@ import { startCrashLoad } from "./crash-load.ts";
 import type { Fault, Injected, Scene, Setup } from "./fault.ts";
 import type { FaultCluster } from "./fault-cluster.ts";
 import { findUntoldLoss } from "./history-judge.ts";
-import { type Acknowledgement, longestSilenceMs } from "./judge.ts";
+import { type Acknowledgement, complain, longestSilenceMs } from "./judge.ts";
 import { checkSet, describeFindings } from "./set-checker.ts";
 import { nameOf } from "./set-readers.ts";
 import { bringUp } from "./setups.ts";
@@ -144,6 +144,7 @@ async function suffer(fault: Fault, cluster: FaultCluster, circumstances: Circum
   recorder.isBalanced = isQuiet || random.chance(BALANCED_PERCENT);
   recorder.isQuiet = isQuiet && fault.needsWriters !== true;
   const load = startCrashLoad(isQuiet ? undefined : fault.load, cluster, random.fork());
+  await startPinnedWriters(fault, cluster);
   await realClock.sleep(CALM_MS + random.integer(0, CALM_MS));
   const before = defined(await cluster.seen(), "somebody answers");
   const reign = defined(before.reign, "there is a reign");
@@ -179,6 +180,7 @@ async function suffer(fault: Fault, cluster: FaultCluster, circumstances: Circum
   const wholeAfterMs = await awaitWhole(cluster, injected, mendedMs, broken);
   const toMs = performance.now();
   recorder.isQuiet = false;
+  await cluster.pinnedWriters.stop();
   // Before anything is taken off the books.
   const since = recorder.acknowledged.slice(counts.acknowledged);
   broken.push(...(await stopped));
@@ -189,7 +191,9 @@ async function suffer(fault: Fault, cluster: FaultCluster, circumstances: Circum
     });
     await attempt(broken, async () => {
       const gone = await cluster.findLost();
-      lost = gone.length;
+      const pinned = await cluster.pinnedWriters.findLost(cluster.serverOf(await cluster.primary()));
+      broken.push(...complain("rows of the writers that keep to one address are missing", pinned));
+      lost = gone.length + pinned.length;
       const failovers = (await cluster.failovers()).filter(({ number }) => number > lastFailover);
       broken.push(...findUntoldLoss(failovers, lost));
       if (fault.mayLose === true) cluster.forgive(gone);
@@ -221,6 +225,13 @@ async function suffer(fault: Fault, cluster: FaultCluster, circumstances: Circum
     lost,
     broken,
   };
+}
+
+/** Only synchronous replication without `degrade` promises that a row which a client has looked up survives. */
+async function startPinnedWriters({ degrades }: Fault, cluster: FaultCluster): Promise<void> {
+  const { durability } = defined(await cluster.seen(), "somebody answers");
+  if (durability.mode === "quorum" && degrades !== true)
+    cluster.pinnedWriters.start(cluster.serverOf(await cluster.primary()));
 }
 
 /**

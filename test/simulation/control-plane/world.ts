@@ -16,6 +16,7 @@ import type { Timing, Upstreams } from "../../../src/cluster/spec/spec.ts";
 import { NEW_CLUSTER_SPEC, TIMING_PROFILES } from "../../../src/cluster/spec/spec.ts";
 import { type ClusterState, memberById } from "../../../src/cluster/state.ts";
 import { peersOf } from "../../../src/consensus/peer-list.ts";
+import { SHORT_HEARTBEAT_TIMEOUT_MS } from "../../support/short-timeout.ts";
 import { clusterState, id, member } from "../../support/situation.ts";
 import { ModelKeeping } from "../kept-wal/model-keeping.ts";
 import { Chance } from "./chance.ts";
@@ -108,11 +109,6 @@ function firstLevel(seed: number): number {
   return seed % 10 === 5 ? FEATURE_LEVEL - 1 : FEATURE_LEVEL;
 }
 
-/**
- * A history lasts about half a minute, so its heartbeat timeout is short. This is the shortest one with which an isolated primary still
- * disconnects its clients before a successor serves, as it does in a new cluster.
- */
-const HEARTBEAT_TIMEOUT_MS = 2_300;
 /** This is shorter than the profile's own lease, so that more faults outlast it. */
 const LAN_LEASE_MS = 3_000;
 
@@ -120,7 +116,7 @@ function timingOf(theme: Theme): Timing {
   if (theme === "lan") return { ...TIMING_PROFILES.lan, leaseMs: LAN_LEASE_MS };
   const { timing } = NEW_CLUSTER_SPEC;
   const hasFullTimeout = theme === "patient" || theme === "local-faults" || theme === "clean-stops";
-  return hasFullTimeout ? timing : { ...timing, suspectMs: HEARTBEAT_TIMEOUT_MS };
+  return hasFullTimeout ? timing : { ...timing, suspectMs: SHORT_HEARTBEAT_TIMEOUT_MS };
 }
 
 /** What is agreed when a history begins. */
