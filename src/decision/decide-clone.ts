@@ -1,3 +1,4 @@
+import { REWIND_REFUSED } from "../cluster/replication/copy-status.ts";
 import type { EpochState } from "../cluster/safety/epoch-state.ts";
 import { epochFieldsOf } from "../cluster/safety/epoch-state.ts";
 import { isNeededByEpoch, memberById } from "../cluster/state.ts";
@@ -32,6 +33,9 @@ export function decideClone(view: MemberView, why: string | null): Plan {
   const { cloneRateMax: rateMax } = view.state.spec.replication ?? {};
   const fork = divergedWalToSave(view, reign);
   const formerDataId = memberById(view.state, view.selfId)?.noted?.dataId;
+  // Data that only lacks a connection for its rewind is sound, so it stays until the clone is complete.
+  const mustKeepData =
+    replace === null || replace.includes(REWIND_REFUSED) || isNeededByEpoch(view.state, view.selfId);
   const clone: Action = {
     kind: "clone",
     clusterId: view.state.clusterId,
@@ -39,7 +43,7 @@ export function decideClone(view: MemberView, why: string | null): Plan {
     source,
     replace,
     ...(rateMax === undefined ? {} : { rateMax }),
-    ...(replace === null || isNeededByEpoch(view.state, view.selfId) ? {} : { mayRemoveFirst: true }),
+    ...(mustKeepData ? {} : { mayRemoveFirst: true }),
     ...(fork === null ? {} : { fork, ...divergedWalProtectionOf(view, reign) }),
     ...(formerDataId === undefined ? {} : { formerDataId }),
   };

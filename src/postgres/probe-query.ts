@@ -197,6 +197,8 @@ const probeQuery = (walNames: string, hasStuckReader: string): string => `
       has_database_privilege('${REPLICATION_ROLE}', current_database(), 'connect')
       AND pg_has_role('${REPLICATION_ROLE}', 'pg_monitor', 'usage')
       AND pg_has_role('${REPLICATION_ROLE}', 'pg_checkpoint', 'usage')
+      -- The role for reserved connections exists since PostgreSQL 16.
+      AND coalesce(pg_has_role('${REPLICATION_ROLE}', to_regrole('pg_use_reserved_connections'), 'usage'), true)
       AND has_function_privilege('${REPLICATION_ROLE}', 'pg_ls_dir(text,boolean,boolean)', 'execute')
       AND has_function_privilege('${REPLICATION_ROLE}', 'pg_stat_file(text,boolean)', 'execute')
       AND has_function_privilege('${REPLICATION_ROLE}', 'pg_read_binary_file(text)', 'execute')
@@ -329,7 +331,7 @@ export function terminateSessionsQuery(selector: SessionSelector): string {
 
 /**
  * The statements that create the replication role and grant its privileges. On other members' servers the
- * role must replicate, and read files as `pg_rewind` does. On the member's own server it must see everything
+ * role must replicate, and read files as `pg_rewind` does, also while the server is full. On the member's own server it must see everything
  * that the probe query reads, in case the superuser cannot log in. The commit is local: it must not wait for
  * standbys, which cannot log in until it is done.
  */
@@ -345,6 +347,9 @@ export const REPLICATION_ROLE_STATEMENTS: readonly string[] = [
     pg_read_binary_file(text, bigint, bigint, boolean) TO ${REPLICATION_ROLE}`,
   `GRANT pg_monitor, pg_checkpoint TO ${REPLICATION_ROLE}`,
   `DO $$ BEGIN
+    IF to_regrole('pg_use_reserved_connections') IS NOT NULL THEN
+      GRANT pg_use_reserved_connections TO ${REPLICATION_ROLE};
+    END IF;
     EXECUTE format('GRANT CONNECT ON DATABASE %I TO ${REPLICATION_ROLE}', current_database());
     IF EXISTS (SELECT FROM pg_database
       WHERE datname = 'template1' AND NOT has_database_privilege('${REPLICATION_ROLE}', oid, 'CONNECT')) THEN

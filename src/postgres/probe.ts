@@ -87,7 +87,7 @@ import { LOG_SNAPSHOT_STATEMENT, LOGICAL_SLOTS_QUERY } from "./replication/logic
 import { SLOTS_QUERY, slotStatement } from "./replication/slots-query.ts";
 import { nonSuperuserSessionSettings, superuserSessionSettings } from "./session-settings.ts";
 import { readClientSymptoms } from "./status/client-symptoms.ts";
-import { CONNECTION_USAGE_QUERY, TERMINATE_CLIENT_QUERY } from "./status/connection-usage-query.ts";
+import { CONNECTION_USAGE_QUERY, TERMINATE_SENDER_QUERY } from "./status/connection-usage-query.ts";
 import { isLockTimeout, LOCK_QUERY, type LockRow, lockWaitOf } from "./status/lock-free-queries.ts";
 import { QuickProber } from "./status/quick-probe.ts";
 import { withoutReadOnlySetting } from "./status/read-only-query.ts";
@@ -484,13 +484,9 @@ export class Probe {
     return row;
   }
 
-  /**
-   * Terminates a WAL sender or an idle session, or with `mayBeWaiting` a session whose commit waits for a
-   * standby. Returns false if the process is none of these. Rejects if the deadline passes.
-   */
-  async evict(pid: number, mayBeWaiting: boolean, deadlineMs: number): Promise<boolean> {
-    const parameters = [String(pid), String(mayBeWaiting)];
-    return (await this.#query(TERMINATE_CLIENT_QUERY, parameters, deadlineMs)).length > 0;
+  /** Terminates a WAL sender. Returns false if the process is none. Rejects if the deadline passes. */
+  async evict(pid: number, deadlineMs: number): Promise<boolean> {
+    return (await this.#query(TERMINATE_SENDER_QUERY, [String(pid)], deadlineMs)).length > 0;
   }
 
   /**

@@ -352,7 +352,7 @@ export class Configuration {
     const configPaths = this.#configPaths();
     // The configuration includes these files, and every PostgreSQL process would log a missing one at each
     // reload.
-    for (const file of [this.#paths.keptWalFile, this.#paths.walBuffersFile])
+    for (const file of [this.#paths.keptWalFile, this.#paths.walBuffersFile, this.#paths.reservedConnectionsFile])
       if (!existsSync(file)) writeFileSync(file, "", { mode: 0o600 });
     if (settings.holdsWorkers === true) createDecoyLibrary(configPaths.configFile);
     this.#writeManagedFile(this.#paths.configFile, renderPostgresqlConf(settings, configPaths));

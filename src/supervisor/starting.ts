@@ -5,6 +5,7 @@ import { runScratch } from "../postgres/scratch-server.ts";
 import type { JobProgramOptions } from "../system/program.ts";
 import type { SupervisorComponents } from "./components.ts";
 import { CancelHold } from "./failover/cancel-hold.ts";
+import { reserveConnections } from "./parameters/reserved-connections.ts";
 import { sizeWalBuffers } from "./parameters/wal-buffers.ts";
 import type { StartFailure } from "./postmaster.ts";
 import { RequestRefused } from "./socket/refused.ts";
@@ -82,6 +83,7 @@ export class PostgresStarter {
     const [holding] = await Promise.all([
       this.cancelHold.startArguments(command),
       sizeWalBuffers(this.#components, command),
+      reserveConnections(this.#components, command),
     ]);
     const desiredParameters = configuration.desiredParametersJson;
     const firstAttempt = await this.#startWithOrWithout(command, holding, isWanted, role);

@@ -69,6 +69,8 @@ export interface StatePaths {
    * The included configuration file that has the default of `wal_buffers` for the current start, or is empty.
    */
   readonly walBuffersFile: string;
+  /** The default of `reserved_connections` for the current start. `configFile` includes it. */
+  readonly reservedConnectionsFile: string;
   /** The module that holds cancel requests back. */
   readonly holdCancelFile: string;
   /** The file with the access rules that are in effect, and the lines that PostgreSQL has accepted. */
@@ -202,6 +204,7 @@ export function statePaths(configuredDirectory: string): StatePaths {
     acceptedBaseFile: inside("accepted.conf"),
     keptWalFile: inside(WAL_KEEP_SIZE_FILE),
     walBuffersFile: inside("wal-buffers.conf"),
+    reservedConnectionsFile: inside("reserved-connections.conf"),
     holdCancelFile: inside("hold-cancel.so"),
     accessFile: inside("access.json"),
     promisesFile: inside("promises.json"),

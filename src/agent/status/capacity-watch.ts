@@ -1,16 +1,14 @@
 /**
  * Runs on the primary. It reports when other clients leave too few WAL senders or connections for the
- * members, and terminates another client's process when a member is refused.
+ * members, and terminates another client's WAL sender or stalled login when a member is refused.
  */
 
-import { isWritable } from "../../cluster/safety/writable.ts";
 import {
   type ConnectionShortages,
   type ConnectionUsage,
   shortagesOf,
 } from "../../cluster/status/connection-shortage.ts";
 import {
-  type ConnectionNeed,
   connectionNeedsOn,
   decideEvictions,
   memberRefusedForCapacity,
@@ -25,11 +23,8 @@ export interface ConnectionShortageWatchOptions extends ThisMember {
   /** The queries to the local PostgreSQL. Each rejects if the server does not answer. */
   readonly server: {
     crowd(deadlineMs: number): Promise<ConnectionUsage>;
-    /**
-     * Terminates a WAL sender or an idle session, or with `mayBeWaiting` a session whose commit waits for a
-     * standby. Returns false if that process is gone, or is none of these any more.
-     */
-    evict(pid: number, mayBeWaiting: boolean, deadlineMs: number): Promise<boolean>;
+    /** Terminates a WAL sender. Returns false if that process is gone. */
+    evict(pid: number, deadlineMs: number): Promise<boolean>;
   };
 }
 
@@ -39,11 +34,7 @@ const IDLE_INTERVAL_MS = 5_000;
  * reconnects before the consumer that was terminated.
  */
 const URGENT_INTERVAL_MS = 250;
-/**
- * The interval while a member waits only for a connection. It is longer, because each iteration may cost an
- * application a session.
- */
-const SESSION_EVICTION_INTERVAL_MS = 1_000;
+const RETRY_MS = 1_000;
 /**
  * How long a refusal is remembered. A member reports a refused rewind only until it has started its server
  * again, which takes just a moment.
@@ -54,15 +45,13 @@ const DEADLINE_MS = 1_000;
 export class ConnectionShortageWatch extends LoopBase<ConnectionShortageWatchOptions> implements SideLoop {
   readonly name = "crowding";
   readonly needsPostgres = true;
-  readonly retryMs = SESSION_EVICTION_INTERVAL_MS;
+  readonly retryMs = RETRY_MS;
   readonly reports = () => ({ crowding: this.#shortages });
   /** The shortages on this primary. Null if there are none, or if this member is not the primary. */
   #shortages: ConnectionShortages | null = null;
-  #lastRewindNeed: { readonly claim: ConnectionNeed; readonly atMs: number } | null = null;
   #lastRefusedMember: { readonly member: string; readonly atMs: number } | null = null;
 
   onChange(): void {
-    this.#capacityAwaitedByMembers();
     this.#refusedMember();
   }
 
@@ -93,25 +82,10 @@ export class ConnectionShortageWatch extends LoopBase<ConnectionShortageWatchOpt
       });
   }
 
-  /**
-   * Returns the WAL senders and connections that members are waiting for. It is also called at each change in
-   * consensus, so that no member's brief need is missed.
-   */
-  #capacityAwaitedByMembers(): readonly ConnectionNeed[] {
-    const { selfId, consensus, clock } = this.options;
-    const claims = connectionNeedsOn(consensus.state, consensus.observations, selfId);
-    const claim = claims.find(({ of }) => of === "connection");
-    if (claim !== undefined) this.#lastRewindNeed = { claim, atMs: clock.nowMs() };
-    if (claim !== undefined || this.#lastRewindNeed === null) return claims;
-    return clock.nowMs() - this.#lastRewindNeed.atMs < REFUSAL_MEMORY_MS
-      ? [...claims, this.#lastRewindNeed.claim]
-      : claims;
-  }
-
   async iterate(): Promise<IterationPause> {
     const { selfId, consensus, status, server, log } = this.options;
     const isPrimary = () => status()?.postgres.kind === "primary";
-    const claims = () => this.#capacityAwaitedByMembers();
+    const claims = () => connectionNeedsOn(consensus.state, consensus.observations, selfId);
     if (!isPrimary()) {
       this.#shortages = null;
       return { until: isPrimary };
@@ -121,21 +95,12 @@ export class ConnectionShortageWatch extends LoopBase<ConnectionShortageWatchOpt
     const usage = await server.crowd(DEADLINE_MS);
     const standbys = consensus.state.members.filter(({ id, kind }) => kind === "data" && id !== selfId);
     this.#shortages = shortagesOf(usage, standbys.length);
-    const postgres = status()?.postgres;
-    const areCommitsBlocked = postgres?.kind === "primary" && !isWritable(consensus.state, selfId, postgres);
-    for (const { of, member, pid, role, application } of decideEvictions(
-      claims(),
-      usage,
-      areCommitsBlocked,
-    )) {
-      if (await server.evict(pid, areCommitsBlocked, DEADLINE_MS))
-        log.warn("member.room-made", { of, for: member, pid, role, application });
+    for (const { member, pid, role, application } of decideEvictions(claims(), usage)) {
+      if (await server.evict(pid, DEADLINE_MS))
+        log.warn("member.room-made", { of: "sender", for: member, pid, role, application });
     }
-    const openClaims = claims();
-    if (openClaims.length > 0)
-      return openClaims.some(({ of }) => of === "sender") ? URGENT_INTERVAL_MS : SESSION_EVICTION_INTERVAL_MS;
     const isRefusing = () => this.#refusedMember() !== null;
-    if (isRefusing()) return URGENT_INTERVAL_MS;
+    if (claims().length > 0 || isRefusing()) return URGENT_INTERVAL_MS;
     return { until: () => !isPrimary() || claims().length > 0 || isRefusing(), atMostMs: IDLE_INTERVAL_MS };
   }
 }

@@ -13,6 +13,9 @@ export const PHASE_LISTING_FILES = "listing the source's files";
  */
 export const NO_SPACE_FOR_REWIND = "there is not enough space for the rewind";
 
+/** The opening words of a rewind's failure if the primary has no connection for it, or is starting or stopping. */
+export const REWIND_REFUSED = "the primary refuses the connection of pg_rewind";
+
 /** The latest failure of a clone or of a rewind from one source server. */
 export interface FailedCopy {
   readonly kind: "clone" | "rewind";
@@ -52,6 +55,8 @@ export function copyRemedyOf(why: string, name: string): string {
     return `The source has damaged pages. If it is the primary, promote a healthy standby with 'guacamole switchover'. Then run ${reinitCommand} for this member, and reinitialize the damaged one too.`;
   if (why.includes(NO_SPACE_FOR_REWIND))
     return `Enlarge that disk of ${name}, or free space on it: pg_rewind then starts automatically. Otherwise ${name} is cloned again within about ten minutes; ${reinitCommand} does that now.`;
+  if (why.includes(REWIND_REFUSED))
+    return `Wait: ${name} is cloned instead, and keeps its data until the clone is complete. If its disk has no space for both, free some, or end idle sessions on the primary, so that the next rewind gets a connection.`;
   if (/needs WAL from/.test(why))
     return "The primary removes WAL before the new clone has fetched it. Give its pg_wal more disk space, or set up WAL archiving.";
   return `Fix the cause of this error, on the source server or on ${name}. Then run ${reinitCommand} to retry immediately.`;

@@ -1,7 +1,6 @@
 /**
  * Detects when other clients leave too few of a primary's WAL senders or connections for the members.
- * PostgreSQL reserves no WAL senders, and reserves connections only for superusers. So members compete for
- * both with all other clients.
+ * PostgreSQL reserves no WAL senders, and before version 16 it reserves connections only for superusers.
  */
 
 /** The limit of a server's WAL senders or connections, and how many are in use. */
@@ -11,7 +10,7 @@ export interface Capacity {
   readonly used: number;
 }
 
-/** A session or WAL sender of a client other than guacamole. */
+/** A WAL sender of a client other than guacamole. */
 export interface ForeignClient {
   readonly pid: number;
   readonly role: string;
@@ -28,10 +27,6 @@ export interface ConnectionUsage {
   readonly ownNames: readonly string[];
   /** The WAL senders of other clients, newest first. */
   readonly foreignSenders: readonly ForeignClient[];
-  /** The newest session of another client that is idle outside a transaction. Null if there is none. */
-  readonly idleSession: ForeignClient | null;
-  /** The sessions of other clients whose commits wait for a standby. */
-  readonly waitingSessions: readonly ForeignClient[];
 }
 
 /** Reports that other clients have left fewer WAL senders or connections than the members may need. */

@@ -1,6 +1,6 @@
 /**
- * Decides which WAL senders and sessions the primary's member terminates, so that another member can connect
- * to a primary that has none left (`cluster/status/connection-shortage.ts`).
+ * Decides which WAL senders the primary's member terminates, so that another member can stream or be cloned from
+ * a primary that has none left (`cluster/status/connection-shortage.ts`).
  */
 import type { MemberId } from "../../base/ids.ts";
 import { shouldRun } from "../../cluster/member.ts";
@@ -13,11 +13,9 @@ import {
   SENDERS_PER_CLONE,
 } from "../../cluster/status/connection-shortage.ts";
 
-/** A member's need for WAL senders or connections on the primary. */
+/** A member's need for WAL senders on the primary. */
 export interface ConnectionNeed {
   readonly member: string;
-  /** Whether the member needs WAL senders or ordinary connections. */
-  readonly of: "sender" | "connection";
   readonly count: number;
   /**
    * The `application_name` that the member has once it is connected. Null if the name proves nothing, because
@@ -27,8 +25,7 @@ export interface ConnectionNeed {
 }
 
 export interface Eviction extends ForeignClient {
-  readonly of: ConnectionNeed["of"];
-  /** The name of the member that needs the freed WAL sender or connection. */
+  /** The name of the member that needs the freed WAL sender. */
   readonly member: string;
 }
 
@@ -99,12 +96,10 @@ export function memberRefusedForCapacity(
 
 function connectionNeedOf(state: ClusterState, status: MemberStatus): Omit<ConnectionNeed, "member"> | null {
   const { memberId, reason, detail, obstacles, postgres } = status;
-  if (detail?.includes("pg_rewind") === true && isServerUnavailableMessage(detail))
-    return { of: "connection", count: 1, name: "guacamole_rewind" };
   if (NO_WAL_SENDER_ERROR.test(detail ?? ""))
-    return { of: "sender", count: SENDERS_PER_CLONE, name: "guacamole_clone" };
+    return { count: SENDERS_PER_CLONE, name: "guacamole_clone" };
   if (obstacles?.upstream !== undefined)
-    return NO_WAL_SENDER_ERROR.test(obstacles.upstream.why) ? { of: "sender", count: 1, name: null } : null;
+    return NO_WAL_SENDER_ERROR.test(obstacles.upstream.why) ? { count: 1, name: null } : null;
   // A synchronous standby that is still connecting claims a WAL sender in advance. It would take seconds to
   // find out why it is refused, and commits must not wait that long.
   const isSyncStandbyConnecting =
@@ -112,42 +107,25 @@ function connectionNeedOf(state: ClusterState, status: MemberStatus): Omit<Conne
     postgres.kind === "standby" &&
     postgres.isReplayingOwnWal !== true &&
     isNeededByEpoch(state, memberId);
-  return isSyncStandbyConnecting ? { of: "sender", count: 1, name: standbyNameOf(state, memberId) } : null;
+  return isSyncStandbyConnecting ? { count: 1, name: standbyNameOf(state, memberId) } : null;
 }
 
 /**
- * Chooses the WAL senders and the sessions to terminate. Nothing is terminated while there is free
- * capacity. If another client takes the freed capacity first, that client is then the newest, and is
- * terminated in the next iteration.
- *
- * @param areCommitsBlocked true if the primary lacks the standbys for a commit. The commits that wait then keep
- * their connections until the member that needs one streams, even if their clients have left. All of them are
- * terminated, because a single freed connection would go to a client that retries.
+ * Chooses the WAL senders to terminate. Nothing is terminated while enough are free. If another client takes a
+ * freed one first, that client is then the newest, and is terminated in the next iteration.
  */
 export function decideEvictions(
   claims: readonly ConnectionNeed[],
-  crowd: ConnectionUsage,
-  areCommitsBlocked: boolean,
+  { senders, foreignSenders, ownNames }: ConnectionUsage,
 ): readonly Eviction[] {
-  const unmetClaimantsOf = (of: ConnectionNeed["of"]) =>
-    claims
-      .filter((claim) => claim.of === of)
-      .flatMap(({ member, count, name }) => {
-        const obtainedCount = crowd.ownNames.filter((each) => each === name).length;
-        return Array.from({ length: Math.max(0, count - obtainedCount) }, () => member);
-      });
-  const { senders, connections, foreignSenders, idleSession, waitingSessions } = crowd;
-  const senderEvictions = unmetClaimantsOf("sender")
+  return claims
+    .flatMap(({ member, count, name }) => {
+      const obtainedCount = ownNames.filter((each) => each === name).length;
+      return Array.from({ length: Math.max(0, count - obtainedCount) }, () => member);
+    })
     .slice(Math.max(0, senders.allowed - senders.used))
     .flatMap((member, index): Eviction[] => {
       const occupant = foreignSenders[index];
-      return occupant === undefined ? [] : [{ ...occupant, of: "sender", member }];
+      return occupant === undefined ? [] : [{ ...occupant, member }];
     });
-  const [member] = connections.used < connections.allowed ? [] : unmetClaimantsOf("connection");
-  if (member === undefined) return senderEvictions;
-  const sessions = [
-    ...(idleSession === null ? [] : [idleSession]),
-    ...(areCommitsBlocked ? waitingSessions : []),
-  ];
-  return [...senderEvictions, ...sessions.map((each): Eviction => ({ ...each, of: "connection", member }))];
 }

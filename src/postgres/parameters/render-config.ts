@@ -65,6 +65,11 @@ export interface ConfigPaths {
    * for a server that does not belong to a member.
    */
   readonly walBuffersFile?: string;
+  /**
+   * The included file with the default of `reserved_connections` for the current start. The file may be empty.
+   * Absent for a server that does not belong to a member.
+   */
+  readonly reservedConnectionsFile?: string;
   /** The file to include instead of the base file while PostgreSQL rejects the base file. */
   readonly baseFallbackFile?: string | null;
   /**
@@ -347,6 +352,7 @@ export function renderPostgresqlConf(settings: ManagedSettings, paths: ConfigPat
     "# Defaults: the base file may change them.",
     ...defaultsOnHost(paths).map(renderLine),
     ...include(paths.walBuffersFile),
+    ...(paths.major < 16 ? [] : include(paths.reservedConnectionsFile)),
     ...(paths.prefersSyncfs === true ? [renderLine(["recovery_init_sync_method", "syncfs"])] : []),
     "",
     ...include(paths.baseFallbackFile ?? `${paths.dataDirectory}/postgresql.conf`),

@@ -1,5 +1,5 @@
 /**
- * The queries that show who uses a primary's WAL senders and connections, and that free one of them for a
+ * The queries that show who uses a primary's WAL senders and connections, and that free a WAL sender for a
  * member.
  */
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
@@ -14,7 +14,7 @@ import { IS_POOLED } from "../pooler/census-function.ts";
  */
 export const CONNECTION_USAGE_QUERY = `
   WITH sessions AS MATERIALIZED (
-    SELECT backend_type = 'walsender' AS is_sender, state, wait_event, backend_start, application_name,
+    SELECT backend_type = 'walsender' AS is_sender, backend_start, application_name,
       usename IN ('${REPLICATION_ROLE}', '${LINK_ROLE}') OR (usename = 'postgres' AND client_addr IS NULL)
         OR starts_with(usename::text, '${BREAK_GLASS_PREFIX}') AS is_own,
       json_build_object('pid', pid, 'role', usename, 'application', application_name) AS occupant
@@ -28,16 +28,9 @@ export const CONNECTION_USAGE_QUERY = `
       'used', count(*) FILTER (WHERE NOT is_sender)) AS connections,
     (SELECT count(*)::int FROM pg_stat_get_activity(NULL) WHERE ${IS_POOLED}) AS pooled,
     coalesce(json_agg(application_name) FILTER (WHERE is_own), '[]') AS "ownNames",
-    coalesce(json_agg(occupant ORDER BY backend_start DESC) FILTER (WHERE is_sender AND NOT is_own), '[]') AS "foreignSenders",
-    (SELECT occupant FROM sessions WHERE NOT is_sender AND NOT is_own AND state = 'idle'
-      ORDER BY backend_start DESC LIMIT 1) AS "idleSession",
-    coalesce(json_agg(occupant) FILTER (WHERE NOT is_sender AND NOT is_own AND wait_event = 'SyncRep'), '[]') AS "waitingSessions"
+    coalesce(json_agg(occupant ORDER BY backend_start DESC) FILTER (WHERE is_sender AND NOT is_own), '[]') AS "foreignSenders"
   FROM sessions`;
 
-/**
- * Terminates a WAL sender or an idle session, and returns one row if the process was signalled. A session
- * that has started a transaction since it was chosen is spared, unless `$2` is true and its commit waits.
- */
-export const TERMINATE_CLIENT_QUERY = `
-  SELECT pg_terminate_backend(pid) FROM pg_stat_activity
-  WHERE pid = $1::text::int AND (backend_type = 'walsender' OR state = 'idle' OR $2::text::boolean AND wait_event = 'SyncRep')`;
+/** Terminates a WAL sender, and returns one row if the process was signalled. */
+export const TERMINATE_SENDER_QUERY = `
+  SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid = $1::text::int AND backend_type = 'walsender'`;

@@ -12,6 +12,7 @@ import type { Lsn } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { REWIND_DATABASES } from "../../cluster/hba/hba-own.ts";
 import { NO_SPACE_FOR_REWIND } from "../../cluster/replication/copy-status.ts";
+import { isServerUnavailableMessage } from "../../cluster/status/connection-shortage.ts";
 import { firstSpaceShortage, type SpaceNeed } from "../../disk/disk-space.ts";
 import { isPresent, unlessMissing } from "../../disk/missing.ts";
 import { syncArchiveStatusFiles } from "../../postgres/backup/archive-status.ts";
@@ -55,6 +56,8 @@ import { settingInFiles, trimForRewind } from "./trim-wal.ts";
 
 const LISTING_MS_MAX = 10_000;
 const MB = 2 ** 20;
+/** A login that is about to be refused takes a reserved connection for a moment, so a rewind asks this often. */
+const LOGIN_ATTEMPTS_MAX = 5;
 
 /**
  * Selects the sizes and paths of the source's files. The query uses only functions that `pg_rewind` needs
@@ -159,6 +162,10 @@ export class Rewinding {
         await this.#checkpointOnOwnTimeline(program, directory);
       }
       let rewound = await rewindViaDatabase(firstDatabase);
+      for (let attempts = 1; attempts < LOGIN_ATTEMPTS_MAX; attempts += 1) {
+        if (rewound.ok || !isServerUnavailableMessage(rewound.error.stderr)) break;
+        rewound = await rewindViaDatabase(firstDatabase);
+      }
       if (!rewound.ok && mayWorkInOtherDatabase(rewound.error.stderr))
         rewound = await rewindViaDatabase(secondDatabase);
       // The sync method is chosen again, because the rewind may have added a tablespace on another disk.

@@ -6,7 +6,7 @@ import { afterEach, expect } from "bun:test";
 import { appendFileSync, rmSync } from "node:fs";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { sendCancelRequest } from "../../support/cancel-request.ts";
-import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
 import { LOGIN } from "../../support/cluster-story.ts";
 import { TOO_MANY_CONNECTIONS } from "../../support/load/client.ts";
 import { guacamole } from "../../support/tested-binary.ts";
@@ -22,6 +22,12 @@ const RETRY_MS = 200;
 /** The rows whose inserts were reported as successful. */
 const acknowledged = new Set<number>();
 let lastId = 0;
+
+/** Behind the first commit that waits for the standby, every second client waits for that commit's row instead. */
+function statementOf(id: number): string {
+  const insert = `INSERT INTO orders VALUES (${id})`;
+  return id % 2 === 0 ? `WITH sold AS (UPDATE stock SET n = n - 1) ${insert}` : insert;
+}
 
 class Crowd {
   /** The logins that the server has refused for lack of connections. */
@@ -49,7 +55,7 @@ class Crowd {
       client.on("error", () => client.connection.stream.destroy());
       try {
         await client.connect();
-        const answer = client.query(`INSERT INTO orders VALUES (${id})`).then(() => acknowledged.add(id));
+        const answer = client.query(statementOf(id)).then(() => acknowledged.add(id));
         if ((await Promise.race([answer, Bun.sleep(CANCEL_AFTER_MS)])) === undefined)
           sendCancelRequest(server, { pid: client.processID, secret: client.secretKey });
         await Promise.race([answer, Bun.sleep(GIVE_UP_AFTER_MS)]);
@@ -113,6 +119,11 @@ describeLife(
       await life.sql(primary, `CREATE ROLE ${LOGIN.username} LOGIN PASSWORD '${LOGIN.password}'`);
       await life.sql(primary, `CREATE DATABASE ${LOGIN.database}`);
       await life.sql(primary, "CREATE TABLE orders (id int); GRANT ALL ON orders TO public", LOGIN.database);
+      await life.sql(
+        primary,
+        "CREATE TABLE stock AS SELECT 0 AS n; GRANT ALL ON stock TO public",
+        LOGIN.database,
+      );
       await life.cluster.killEverything(standby);
       await fill(life, primary);
 
@@ -147,7 +158,9 @@ describeLife(
 
       await life.cluster.start(former);
       await expectWritesReturn(life, successor);
-      expect(life.countEvents(former, "supervisor.clone.started")).toBe(clones);
+      const hasReserve = newestPostgres().major >= 16;
+      expect(life.countEvents(former, "supervisor.clone.started")).toBe(hasReserve ? clones : clones + 1);
+      expect(life.countMemberEvents(successor, "member.room-made")).toBe(0);
     });
 
     part("takes writes when the standby must be cloned first", async (life) => {

@@ -5,7 +5,7 @@ import { connect, type Socket } from "node:net";
 import type postgres from "postgres";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { openSession } from "../../../src/postgres/local-session.ts";
-import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 function session({ socketDirectory, postgresPort: port }: LocalMember): postgres.Sql {
@@ -154,32 +154,36 @@ describeLife(
       }
     });
 
-    part("a former primary is rewound although applications have all connections", async (life) => {
-      await life.command("config", "set", "max_connections=20");
-      await life.command("restart", "--pending-only", "--yes");
-      await life.untilWhole();
-      const former = await life.primary();
-      const clones = life.countEvents(former, "supervisor.clone.started");
-      const end = crowd(life, 20, "");
-      try {
-        // Its WAL goes on where no standby has it.
-        const senders = await life.sql(former, "SELECT pid FROM pg_stat_replication");
-        for (const pid of senders.split("\n")) process.kill(Number(pid), "SIGSTOP");
-        await life.sql(
-          former,
-          "SET synchronous_commit = local; CREATE TABLE forked AS SELECT generate_series(1, 1000)",
-        );
-        await life.cluster.killEverything(former);
-        const successor = await life.successorOf(former);
-        await warning(life, "server-full");
-        await life.cluster.start(former);
+    part(
+      "a former primary rejoins although applications have all connections, and none of them loses its session",
+      async (life) => {
+        await life.command("config", "set", "max_connections=20");
+        await life.command("restart", "--pending-only", "--yes");
         await life.untilWhole();
-        expect(life.countMemberEvents(successor, "connection")).toBeGreaterThan(0);
-        expect(life.countEvents(former, "supervisor.clone.started")).toBe(clones);
-      } finally {
-        await end();
-      }
-    });
+        const former = await life.primary();
+        const clones = life.countEvents(former, "supervisor.clone.started");
+        const end = crowd(life, 20, "");
+        try {
+          // Its WAL goes on where no standby has it.
+          const senders = await life.sql(former, "SELECT pid FROM pg_stat_replication");
+          for (const pid of senders.split("\n")) process.kill(Number(pid), "SIGSTOP");
+          await life.sql(
+            former,
+            "SET synchronous_commit = local; CREATE TABLE forked AS SELECT generate_series(1, 1000)",
+          );
+          await life.cluster.killEverything(former);
+          const successor = await life.successorOf(former);
+          await warning(life, "server-full");
+          await life.cluster.start(former);
+          await life.untilWhole();
+          expect(life.countMemberEvents(successor, "connection")).toBe(0);
+          const hasReserve = newestPostgres().major >= 16;
+          expect(life.countEvents(former, "supervisor.clone.started")).toBe(hasReserve ? clones : clones + 1);
+        } finally {
+          await end();
+        }
+      },
+    );
 
     part("connections that never log in keep no standby from the next primary", async (life) => {
       await life.untilWritesGoOn();

@@ -21,6 +21,7 @@ test.each([
       restoreDesiredParameters: ignore,
     },
     postmaster: { running: null, start: async () => attempts.shift(), reload: ignore },
+    installation: { major: 15 },
     data: { readControl: async () => null },
     log: { error: ignore, warn: ignore },
   } as unknown as SupervisorComponents);

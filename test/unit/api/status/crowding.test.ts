@@ -22,22 +22,13 @@ function crowd(consumers: number, over: Partial<ConnectionUsage> = {}): Connecti
       role: "cdc",
       application: "",
     })),
-    idleSession: { pid: 99, role: "app", application: "" },
-    waitingSessions: [],
     ...over,
   };
 }
 
-function ended(
-  m2: Partial<MemberStatus>,
-  seen: ConnectionUsage,
-  isConnected = true,
-  areCommitsBlocked = false,
-): readonly number[] {
+function ended(m2: Partial<MemberStatus>, seen: ConnectionUsage, isConnected = true): readonly number[] {
   const observations = new Map([[M2, observed(statusOf(M2, STANDBY, m2), { isConnected })]]);
-  return decideEvictions(connectionNeedsOn(stateOf(), observations, M1), seen, areCommitsBlocked).map(
-    ({ pid }) => pid,
-  );
+  return decideEvictions(connectionNeedsOn(stateOf(), observations, M1), seen).map(({ pid }) => pid);
 }
 
 function warningsOf(m1: Partial<MemberStatus>) {
@@ -88,29 +79,9 @@ test("the newest consumers go for a member that finds no sender, and no more tha
   expect(ended({}, crowd(9))).toEqual([]);
 });
 
-test("an idle session goes only for a rewind that was refused, while the server is full", () => {
-  const refused = { reason: "starting", detail: `pg_rewind: ${refusal("ВАЖНО:  слишком много клиентов")}` };
-  for (const other of [
-    "FATAL:  Datenbank »postgres« existiert nicht",
-    "SSL error: bad certificate",
-    "Connection refused",
-  ])
-    expect(ended({ ...refused, detail: `pg_rewind: ${refusal(other)}` }, crowd(0, FULL))).toEqual([]);
-  expect(ended(refused, crowd(0, FULL))).toEqual([99]);
-  expect(ended(refused, crowd(0))).toEqual([]);
-  expect(ended(refused, crowd(0, { ...FULL, idleSession: null }))).toEqual([]);
-  expect(ended(refused, crowd(0, { ...FULL, ownNames: ["guacamole_rewind"] }))).toEqual([]);
-  expect(ended({ reason: "rewinding" }, crowd(0, FULL))).toEqual([]);
-});
-
-test("waiting commits go only for a rewind that was refused, while no standby can acknowledge them", () => {
+test("nobody goes for a rewind that was refused", () => {
   const refused = { reason: "starting", detail: `pg_rewind: ${refusal("FATAL:  too many clients")}` };
-  const waitingSessions = [7, 8].map((pid) => ({ pid, role: "app", application: "" }));
-  const full = crowd(0, { ...FULL, idleSession: null, waitingSessions });
-  expect(ended(refused, full, true, true)).toEqual([7, 8]);
-  expect(ended(refused, full, true, false)).toEqual([]);
-  expect(ended({ reason: "connecting" }, full, true, true)).toEqual([]);
-  expect(ended(refused, crowd(0, { waitingSessions }), true, true)).toEqual([]);
+  expect(ended(refused, crowd(9, FULL))).toEqual([]);
 });
 
 test("stalled logins are ended only for a member that the primary has refused", () => {

@@ -240,6 +240,28 @@ test("a clone has its turn where commits lack a standby, also if the start after
   expect(await turns(state, 1)).toEqual(["clone m1:5432"]);
 });
 
+const TOO_MANY =
+  'pg_rewind: error: connection to server at "m1", port 5432 failed: ВАЖНО:  слишком много клиентов';
+
+test("a rewind that the primary keeps refusing becomes a clone beside the old data, and is reported", async () => {
+  const state = { ...STATE, reign: reign({ epoch: epoch(2), cohort: cohort(1) }) };
+  const { time, watch, turns } = failingMember(TOO_MANY, FORKED);
+  expect(await turns(state, 3)).toEqual(["rewind m1:5432", "rewind m1:5432", "clone m1:5432"]);
+  expect(watch.status.copyTrouble?.why).toEndWith(
+    "refuses the connection of pg_rewind: слишком много клиентов",
+  );
+
+  const seen = memberView({ state, observations: SOUND, ...FORKED });
+  const [clone] = decideMember({ ...seen, failedCopies: watch.failures(seen, time.nowMs) }).actions;
+  if (clone?.kind !== "clone") throw new Error("a clone is due");
+  expect(clone.mayRemoveFirst).toBeUndefined();
+
+  const lacksSpace = () => Promise.reject(new ActionFailed("clone", "unavailable", "only 1 MB are free"));
+  await expect(watch.perform(clone, lacksSpace)).rejects.toThrow("only 1 MB");
+  time.nowMs += 10_000;
+  expect(await turns(state, 1)).toEqual(["rewind m1:5432"]);
+});
+
 test("the second clone without a stream in between is a warning", async () => {
   const needsClone = "it needs WAL from 0/1";
   const { watch, turns } = failingMember(null, { needsClone });
