@@ -56,6 +56,8 @@ export async function performAction(action: Action, postgres: LocalPostgres): Pr
       return postgres.feedUpgrade?.(action);
     case "free-replay":
       return unblockReplay(postgres);
+    case "end-sessions":
+      return endSessions(action, postgres);
     case "checkpoint":
       if (action.isInNewSegment === true) await postgres.probe.switchWal(10 * SECOND_MS);
       return checkpoint(action, postgres);
@@ -153,10 +155,28 @@ async function unblockReplay({ probe, tellReplayFreed }: LocalPostgres): Promise
   }
 }
 
+async function endSessions(
+  { kind, lockHolderPid }: Extract<Action, { kind: "end-sessions" }>,
+  { probe, supervisor }: LocalPostgres,
+): Promise<void> {
+  const response = await supervisor.request({
+    kind,
+    ...(await probe.sessionsToEnd(lockHolderPid, SECOND_MS)),
+  });
+  if (!response.ok) throw new ActionFailed(kind, response.code, response.message);
+}
+
 type SupervisorAction = Exclude<
   Action,
   {
-    kind: "provision" | "checkpoint" | "free-replay" | "list-backups" | "drain-poolers" | "feed-upgrade";
+    kind:
+      | "end-sessions"
+      | "provision"
+      | "checkpoint"
+      | "free-replay"
+      | "list-backups"
+      | "drain-poolers"
+      | "feed-upgrade";
   }
 >;
 

@@ -4,6 +4,7 @@
  */
 
 import type { BackupTool } from "../cluster/backup/backup-tool.ts";
+import type { RemainingClients, SessionsToEnd } from "../cluster/failover/closed-server.ts";
 import type { HooksStatus } from "../cluster/failover/hooks-status.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import type { DiskStatus } from "../cluster/observation.ts";
@@ -74,13 +75,10 @@ export interface ProbePort {
    * terminated session, and with null if a paused replay was resumed.
    */
   unblockReplay(deadlineMs: number, onUnblocked: (session: string | null) => void): Promise<void>;
-  /**
-   * Terminates the client sessions on a primary that has become read-only.
-   *
-   * @param waiting whether sessions whose commits wait for a standby are spared or terminated.
-   * @returns the process ids of the spared sessions.
-   */
-  terminateClients(waiting: "spared" | "ended", deadlineMs: number): Promise<readonly number[]>;
+  /** Terminates the client sessions on a primary that has become read-only, except those that may have a commit. */
+  terminateClients(deadlineMs: number): Promise<RemainingClients>;
+  /** Sorts the sessions of a closed server for their termination. The holder of a catalog lock is never spared. */
+  sessionsToEnd(lockHolderPid: number | null, deadlineMs: number): Promise<SessionsToEnd>;
   /** Terminates the given WAL senders. If this method is absent, they are left to exit by themselves. */
   endSessionsOf?(targets: { readonly senderPids: readonly number[] }, deadlineMs: number): Promise<unknown>;
   /**

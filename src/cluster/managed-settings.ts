@@ -127,6 +127,8 @@ export interface ManagedSettings {
   readonly holdsWorkers?: true;
   /** If true, the next start loads the module that holds cancel requests back. */
   readonly holdsCancels?: true;
+  /** If true, the server admits no application, because it may show unconfirmed commits. */
+  readonly isClosed?: true;
   /** The access rules for clients other than members. If absent, applications log in with a password. */
   readonly access?: AccessLines;
   /** The settings of a delayed standby. If absent, WAL is replayed at once. */

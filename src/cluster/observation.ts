@@ -683,6 +683,8 @@ interface RunningServerStatus extends ObservedRestorePause {
    * not always mean that they are on.
    */
   readonly lacksChecksums?: true;
+  /** True if the server admits no application, because it may show commits that no standby has confirmed. */
+  readonly isClosed?: true;
 }
 
 export interface StandbyStatus extends RunningServerStatus {

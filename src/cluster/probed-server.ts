@@ -28,8 +28,6 @@ export interface HealthCheckRequest {
    * parameter.
    */
   readonly withParameters: boolean;
-  /** If true, the check terminates a session that blocks logins while its commit waits for a standby. */
-  readonly unblocksLogins?: true;
   /**
    * Whether the check writes a little WAL on a primary. If absent, the check writes unless other sessions
    * have written WAL since the previous check.
@@ -124,11 +122,6 @@ export interface CheckResult {
   readonly refusal?: Refusal | null;
   /** Set if the check waited for a lock. */
   readonly lockWait?: LockWait;
-  /**
-   * The process id of the session that was terminated because of `unblocksLogins`. Absent if none was
-   * terminated.
-   */
-  readonly endedPid?: number;
   /** The waits and rollbacks of clients. Absent if this check did not read them. */
   readonly clients?: ClientSymptoms;
   /** True if the check opened a new session, instead of reusing one. */

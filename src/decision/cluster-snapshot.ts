@@ -232,10 +232,14 @@ export function writability(snapshot: ClusterSnapshot): Writability {
   const streamingCount = streamingStandbysOf(state, cohort, postgres).length;
   const { k } = cohort;
   if (!isWritable(state, reign.primaryId, postgres)) {
-    return notWritable(
+    const shortage =
       streamingCount < k
         ? `a commit needs ${k} ${k === 1 ? "standby" : "standbys"}, and ${streamingCount === 0 ? "none streams" : `only ${streamingCount} can stream`} from ${name}`
-        : `${name} is primary, and waits for its standbys to receive its WAL`,
+        : `${name} is primary, and waits for its standbys to receive its WAL`;
+    return notWritable(
+      postgres.isClosed === true
+        ? `${shortage}; until standbys have confirmed its commits, ${name} admits no application`
+        : shortage,
     );
   }
   const working = withoutStuckStandbys(postgres);

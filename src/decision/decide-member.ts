@@ -34,6 +34,7 @@ import {
 import { decidePrimary } from "./decide-primary.ts";
 import { effectiveDelayOf, followingSettings, primarySettings, standbySettings } from "./desired-settings.ts";
 import { decideAwaitedReplay } from "./failover/awaited-replay.ts";
+import { lacksModule } from "./failover/closed-server.ts";
 import {
   awaitOperatorIfDataUnknown,
   keptTimelineOf,
@@ -228,6 +229,9 @@ function decideStart(view: MemberView): Plan {
   if (resume !== null) return resume;
   if (!isAwaitingOperator && mayHinderFailover(view, reign)) return wait("waiting-for-primary");
   const isFollower = reign.primaryId !== view.selfId && reign.fence === null;
+  // A closed server without the module would keep clients from the new primary while it waits for its rewind.
+  const wouldBlockClients = isFollower && lacksModule(view) && standbySettings(view, null).isClosed === true;
+  if (wouldBlockClients && !isPrimaryReadyAsCopySource(view, reign)) return wait("waiting-for-primary");
   const isBeyondRepair = view.isDamaged === true && view.failedStarts >= FAILED_STARTS_MAX;
   if (isBeyondRepair && isFollower && isPrimaryReadyAsCopySource(view, reign)) {
     const why = `${CLONE_REASONS.failedStarts} ${view.failedStarts} times while it started`;

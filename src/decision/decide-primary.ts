@@ -2,6 +2,7 @@ import type { PrimaryStatus } from "../cluster/observation.ts";
 import type { EpochState } from "../cluster/safety/epoch-state.ts";
 import { desiredSynchronousStandbyNames, isWritable } from "../cluster/safety/writable.ts";
 import { primarySettings } from "./desired-settings.ts";
+import { decideClosing } from "./failover/closed-server.ts";
 import { settingsIfCutOff } from "./failover/cut-off.ts";
 import type { MemberView } from "./member-view.ts";
 import { isEpochSettled } from "./members/decide-stopped-member.ts";
@@ -21,6 +22,8 @@ export function decidePrimary(view: MemberView, postgres: PrimaryStatus): Plan {
   if (switchoverPlan !== null) return switchoverPlan;
   const writableSettings = primarySettings(view);
   const settings = settingsIfCutOff(view, writableSettings);
+  const closing = decideClosing(view, reign, postgres, settings, settings !== writableSettings);
+  if (closing !== null) return closing;
   const areSyncStandbysInEffect = postgres.synchronous.names === desiredSynchronousStandbyNames(view.state);
   if (!isConfigured(view, settings) || !areSyncStandbysInEffect)
     return configurePrimary(view, reign, settings, postgres);
@@ -36,6 +39,8 @@ export function decidePrimary(view: MemberView, postgres: PrimaryStatus): Plan {
     return act("checkpointing", { kind: "checkpoint" });
   }
   if (view.hasAside) return act("cleaning-up", { kind: "discard-aside" });
+  if (postgres.isClosed === true)
+    return wait("serving", "it admits no application until its standbys have confirmed its commits", "soon");
   // Until the synchronous standbys are settled, the epoch also depends on earlier sets of them, so the member
   // checks again soon.
   return isEpochSettled(reign) ? wait("serving") : wait("serving", null, "soon");

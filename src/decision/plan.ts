@@ -74,6 +74,8 @@ export type Action =
   | { readonly kind: "discard-upgrade"; readonly operationId: string; readonly isRollback?: true }
   /** Lists the backups that this host can see, to prepare a clone. */
   | { readonly kind: "list-backups" }
+  /** Terminates the sessions of a closed primary, including the one that holds a catalog lock. */
+  | { readonly kind: "end-sessions"; readonly lockHolderPid: number | null }
   /** Creates the roles that members need. */
   | { readonly kind: "provision" }
   /**

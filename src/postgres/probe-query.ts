@@ -283,16 +283,18 @@ export const UNBLOCK_REPLAY_QUERY = `
  * that starts within 30 s of the reload lasts only 3 s, unless it is a pooler's, which sends its own clients away.
  * A later session is taken to want this server, and is terminated only if it commits.
  *
- * Unless `$1` is true, sessions whose commits wait for a standby are spared, and their process ids are
- * returned. But they are not spared once three quarters of a connection limit are in use, because libpq tries
- * no other host after "too many connections". In that case the other sessions are terminated first.
+ * Terminating a session whose commit waits for a standby would make that commit visible. So such sessions are
+ * spared, together with those that have written and may commit before their signal arrives. The query returns one
+ * row of the type `RemainingClients`. The server counts as crowded once three quarters of a connection limit stay
+ * in use, because libpq tries no other host after "too many connections".
  *
  * The sessions that administer this host are never terminated: the superuser and the replication role on the
  * Unix socket, and break-glass access. Neither are standbys, which are not a `client backend`.
  */
 export const TERMINATE_CLIENTS_QUERY = `
   WITH clients AS MATERIALIZED (
-    SELECT pid, wait_event IS NOT DISTINCT FROM 'SyncRep' AS is_waiting, backend_start < pg_conf_load_time() AS is_earlier,
+    SELECT pid, backend_start < pg_conf_load_time() AS is_earlier,
+      wait_event IS NOT DISTINCT FROM 'SyncRep' OR backend_xid IS NOT NULL AND wait_event_type IS DISTINCT FROM 'Lock' AS may_commit,
       backend_start < least(pg_conf_load_time() + interval '30 s', now() - interval '3 s')
         AND NOT starts_with(coalesce(client_dn, ''), '/CN=${POOLER_ROLE}/') AS may_be_misrouted,
       0.75 <= greatest(
@@ -304,12 +306,16 @@ export const TERMINATE_CLIENTS_QUERY = `
     WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()
       AND NOT (client_addr IS NULL AND (rolsuper OR rolname = '${REPLICATION_ROLE}'))
       AND NOT starts_with(coalesce(rolname, ''), '${BREAK_GLASS_PREFIX}')
+  ), spared AS MATERIALIZED (
+    SELECT pid, is_crowded FROM clients WHERE CASE
+      WHEN may_commit THEN true
+      WHEN is_earlier OR may_be_misrouted THEN pg_terminate_backend(pid) IS NULL
+    END
   )
-  SELECT pid FROM clients WHERE CASE
-    WHEN is_waiting AND NOT $1::text::boolean
-      AND (NOT is_crowded OR EXISTS (SELECT FROM clients WHERE is_earlier AND NOT is_waiting)) THEN true
-    WHEN is_waiting OR is_earlier OR may_be_misrouted THEN pg_terminate_backend(pid) IS NULL
-  END`;
+  SELECT coalesce(json_agg(pid), '[]') AS pids,
+    coalesce(bool_or(is_crowded), false) AND NOT EXISTS (SELECT FROM clients WHERE is_earlier AND NOT may_commit) AS "isCrowded",
+    current_setting('guacamole.redirects', true) IS NOT DISTINCT FROM 'on' AS "canRedirect"
+  FROM spared`;
 
 /**
  * Selects sessions: either by the common names of the members' certificates with which they logged in, or by

@@ -32,7 +32,6 @@ import { MONITOR_PROBE_QUERY, PROBE_QUERY, type ProbeRow, TEST_WRITE_STATEMENTS 
 import { type IdentifySystemRow, parseProbeRow, parseReplicationProbe } from "./probe-row.ts";
 import { superuserSessionSettings } from "./session-settings.ts";
 import {
-  CACHE_SUPERUSERS_QUERY,
   CATALOG_NAMES_QUERY,
   completeProbeRow,
   isLockTimeout,
@@ -40,6 +39,7 @@ import {
   LOCK_QUERY,
   type LockFreeProbeRow,
   PROBE_SESSION_SETTINGS,
+  SESSIONS_TO_END_QUERY,
 } from "./status/lock-free-queries.ts";
 
 /**
@@ -303,9 +303,9 @@ export async function warmLockDiagnosis(
 ): Promise<void> {
   if (catalogNames === undefined) return;
   const queries = [
-    sql.unsafe(LOCK_QUERY, [false, false], AS_PREPARED_STATEMENT),
+    sql.unsafe(LOCK_QUERY, [false], AS_PREPARED_STATEMENT),
     sql.unsafe(LOCK_FREE_PROBE_QUERY, [], AS_PREPARED_STATEMENT),
-    sql.unsafe(CACHE_SUPERUSERS_QUERY, [], AS_PREPARED_STATEMENT),
+    sql.unsafe(SESSIONS_TO_END_QUERY, [-1], AS_PREPARED_STATEMENT),
   ];
   await byDeadline(clock, untilMs, Promise.all(queries));
 }

@@ -11,6 +11,7 @@ import type postgres from "postgres";
 import type { Lsn } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { WalEnd, WalPreparation } from "../cluster/backup/backup.ts";
+import type { RemainingClients, SessionsToEnd } from "../cluster/failover/closed-server.ts";
 import type { ServerSettings } from "../cluster/parameters/server-settings.ts";
 import type {
   ChangeIndicators,
@@ -88,7 +89,13 @@ import { SLOTS_QUERY, slotStatement } from "./replication/slots-query.ts";
 import { nonSuperuserSessionSettings, superuserSessionSettings } from "./session-settings.ts";
 import { readClientSymptoms } from "./status/client-symptoms.ts";
 import { CONNECTION_USAGE_QUERY, TERMINATE_SENDER_QUERY } from "./status/connection-usage-query.ts";
-import { isLockTimeout, LOCK_QUERY, type LockRow, lockWaitOf } from "./status/lock-free-queries.ts";
+import {
+  isLockTimeout,
+  LOCK_QUERY,
+  type LockRow,
+  lockWaitOf,
+  SESSIONS_TO_END_QUERY,
+} from "./status/lock-free-queries.ts";
 import { QuickProber } from "./status/quick-probe.ts";
 import { withoutReadOnlySetting } from "./status/read-only-query.ts";
 import {
@@ -362,18 +369,26 @@ export class Probe {
   }
 
   /**
-   * Terminates the sessions of clients on a primary that has become read-only. Rejects if the deadline
-   * passes.
-   * @param waiting what happens to sessions whose commits wait for a standby.
-   * @returns the process ids of the spared sessions.
+   * Terminates the sessions of clients on a primary that has become read-only, except those that may have a
+   * commit. Rejects if the deadline passes.
    */
-  async terminateClients(waiting: "spared" | "ended", deadlineMs: number): Promise<readonly number[]> {
-    const rows = await this.#query<{ pid: number }>(
-      TERMINATE_CLIENTS_QUERY,
-      [String(waiting === "ended")],
-      deadlineMs,
+  terminateClients(deadlineMs: number): Promise<RemainingClients> {
+    return this.#queryRow(TERMINATE_CLIENTS_QUERY, [], deadlineMs);
+  }
+
+  /**
+   * Sorts the sessions of a closed server for their termination. It needs the probe session, because a locked
+   * catalog may keep any other out. Rejects if the deadline passes.
+   */
+  async sessionsToEnd(lockHolderPid: number | null, deadlineMs: number): Promise<SessionsToEnd> {
+    if (this.#probeSession === null) throw new Error("the member has no session on its server");
+    const { sql } = this.#probeSession;
+    const [row] = await this.#byDeadline(
+      this.#options.clock.nowMs() + deadlineMs,
+      sql.unsafe<SessionsToEnd[]>(SESSIONS_TO_END_QUERY, [lockHolderPid ?? 0], AS_PREPARED_STATEMENT),
     );
-    return rows.map(({ pid }) => pid);
+    if (row === undefined) throw new Error("a query for one row answers with none");
+    return row;
   }
 
   /**
@@ -594,7 +609,7 @@ export class Probe {
    * only blocked by a lock.
    */
   async #diagnoseLock(
-    { isPrimary, unblocksLogins: freesLogins }: HealthCheckRequest,
+    { isPrimary }: HealthCheckRequest,
     untilMs: number,
     hasWriteFailed = false,
   ): Promise<CheckResult | null> {
@@ -609,16 +624,12 @@ export class Probe {
       return isServerWorking ? { ...UNKNOWN_CHECK_RESULT, lockWait: UNIDENTIFIED_LOCK } : null;
     }
     try {
-      const queryLocks = (withTestWrite: boolean, mayTerminateHolder = false) =>
+      const queryLocks = (withTestWrite: boolean) =>
         this.#byDeadline(
           untilMs,
-          probeSession.sql.unsafe<LockRow[]>(
-            LOCK_QUERY,
-            [withTestWrite, mayTerminateHolder],
-            AS_PREPARED_STATEMENT,
-          ),
+          probeSession.sql.unsafe<LockRow[]>(LOCK_QUERY, [withTestWrite], AS_PREPARED_STATEMENT),
         );
-      const [row] = await queryLocks(false, freesLogins);
+      const [row] = await queryLocks(false);
       const lockWait = row === undefined ? null : lockWaitOf(row, probeSession.catalogNames);
       if (lockWait === null) {
         this.#closeBlockedLogin();
@@ -626,8 +637,7 @@ export class Probe {
       }
       // The test write is still needed, because the holder of the lock may itself hang in a write.
       if (isPrimary) await queryLocks(true);
-      const ended = row?.is_ended === true && row.holder !== null ? { endedPid: row.holder } : {};
-      return { ...UNKNOWN_CHECK_RESULT, write: isPrimary ? "works" : "unknown", lockWait, ...ended };
+      return { ...UNKNOWN_CHECK_RESULT, write: isPrimary ? "works" : "unknown", lockWait };
     } catch (error) {
       return isLockTimeout(error) ? { ...UNKNOWN_CHECK_RESULT, lockWait: UNIDENTIFIED_LOCK } : null;
     }

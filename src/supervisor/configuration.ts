@@ -147,6 +147,7 @@ export class Configuration {
   #fallback: { readonly parameters: Parameters } | null = null;
   /** The rules for applications that were last written to `pg_hba.conf`. Undefined if none were. */
   #writtenRules: AccessLines | null | undefined;
+  #isWrittenClosed = false;
   #prefersSyncfs = false;
   readonly #isFipsMode = isFipsMode(process.env);
   /** The last test of parameters in the queue. Tests run one at a time. */
@@ -229,11 +230,10 @@ export class Configuration {
   /** Stores the settings of an epoch, and writes the files. `HostFence` decides whether they are allowed. */
   store(settings: ManagedSettings, epoch: Epoch): void {
     this.#isWritten = false;
-    const isSyncedLater = mayUseSettingsBeforeFsync(
-      this.#fencing.current,
-      this.#storedSettings?.epoch,
-      epoch,
-    );
+    // Once a former primary has started as a standby, only these settings show that it must stay closed.
+    const isSyncedLater =
+      settings.isClosed !== true &&
+      mayUseSettingsBeforeFsync(this.#fencing.current, this.#storedSettings?.epoch, epoch);
     const record = ruleRecordOf(this.#storedSettings, settings, this.#options.isServerRunning());
     this.#storedSettings = { ...record, epoch };
     const stored: StoredSettings = { ...record, settings: withoutPassword(settings), epoch };
@@ -352,7 +352,11 @@ export class Configuration {
     const configPaths = this.#configPaths();
     // The configuration includes these files, and every PostgreSQL process would log a missing one at each
     // reload.
-    for (const file of [this.#paths.keptWalFile, this.#paths.walBuffersFile, this.#paths.reservedConnectionsFile])
+    for (const file of [
+      this.#paths.keptWalFile,
+      this.#paths.walBuffersFile,
+      this.#paths.reservedConnectionsFile,
+    ])
       if (!existsSync(file)) writeFileSync(file, "", { mode: 0o600 });
     if (settings.holdsWorkers === true) createDecoyLibrary(configPaths.configFile);
     this.#writeManagedFile(this.#paths.configFile, renderPostgresqlConf(settings, configPaths));
@@ -382,7 +386,7 @@ export class Configuration {
     this.#options.reload();
   }
 
-  #writeAccessFiles({ asksPassword, memberIds }: ManagedSettings): void {
+  #writeAccessFiles({ asksPassword, memberIds, isClosed }: ManagedSettings): void {
     const { superuserSystemUsers, access } = this.#options;
     this.#writeManagedFile(this.#paths.hbaFile, this.#renderHba());
     this.#writeManagedFile(
@@ -390,6 +394,12 @@ export class Configuration {
       renderIdent(superuserSystemUsers, asksPassword === true ? [] : memberIds, access.inForce),
     );
     this.#writtenRules = access.inForce;
+    this.#isWrittenClosed = isClosed === true;
+  }
+
+  /** Whether the server is to admit no application, or a full disk has kept it from being opened. */
+  get isClosed(): boolean {
+    return this.effective?.isClosed === true || this.#isWrittenClosed;
   }
 
   /** The state of the rules for applications. Rules that a full disk has kept out of the file are not in force. */
@@ -462,6 +472,7 @@ export class Configuration {
       this.effective?.asksPassword,
       this.effective?.admitsPoolers,
       this.effective?.admitsLink,
+      this.effective?.isClosed,
     );
   }
 

@@ -15,6 +15,7 @@ import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { withDeadlineOr } from "../base/within.ts";
+import type { SessionsToEnd } from "../cluster/failover/closed-server.ts";
 import type { ListenSettings } from "../cluster/managed-settings.ts";
 import { type Message, parseServerLog } from "../cluster/monitoring/server-messages.ts";
 import type { DiskStatus } from "../cluster/observation.ts";
@@ -44,6 +45,7 @@ import {
   workingDirectoryOf,
 } from "../system/own-processes.ts";
 import { giveOrdinaryPriority, serverEnvironment, startDaemon } from "../system/program.ts";
+import { endClientSessions } from "./process/client-sessions.ts";
 import { closeConnectionsOf } from "./process/client-socket.ts";
 import { FastStop, type StopLimit } from "./process/fast-stop.ts";
 import { onProcessExit } from "./process/process-exit.ts";
@@ -447,16 +449,22 @@ export class Postmaster {
   }
 
   /**
-   * Closes the client connections of these backends, and leaves their processes running. If the host does not
-   * allow that, the backend is terminated.
+   * Closes the client connections of these backends, and leaves their processes running.
+   * @returns false if the host does not allow that for one of them.
    */
-  disconnectClients(pids: readonly number[]): void {
+  disconnectClients(pids: readonly number[]): boolean {
     const postmaster = this.#running?.own ?? null;
-    if (postmaster === null) return;
-    for (const pid of pids) {
-      const serverProcess = pid === postmaster.pid ? null : postgresIn(postmaster.directory, pid);
-      if (serverProcess !== null && !closeConnectionsOf(pid)) signalOwnProcess(serverProcess, "SIGTERM");
-    }
+    if (postmaster === null) return true;
+    const isBackend = (pid: number) =>
+      pid !== postmaster.pid && postgresIn(postmaster.directory, pid) !== null;
+    // A backend that exits meanwhile has no connection to close, and is no failure.
+    return pids.filter((pid) => isBackend(pid) && !closeConnectionsOf(pid) && isBackend(pid)).length === 0;
+  }
+
+  /** Terminates the clients' sessions in an order in which none sees another one's waiting commit. */
+  endSessions(sessions: SessionsToEnd): void {
+    const postmaster = this.#running?.own ?? null;
+    if (postmaster !== null) endClientSessions(postmaster, sessions);
   }
 
   /** Terminates the backends whose login has stalled. @returns how many there were. */

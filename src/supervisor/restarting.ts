@@ -1,7 +1,9 @@
 import type { Epoch } from "../base/ids.ts";
+import { isSameJson } from "../base/json-hash.ts";
 import { formatLsn, type Lsn } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { MachineRequest } from "../cluster/machine-request.ts";
+import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import { isStandby } from "../postgres/data-directory.ts";
 import { isSynchronousFromStart } from "../postgres/failover/synchronous-from-start.ts";
 import { hasUnlogged } from "../postgres/failover/unlogged-files.ts";
@@ -71,15 +73,20 @@ export class InPlaceRestarter {
   ): Promise<void> {
     const { task, configuration } = this.#components;
     this.#requireCurrentPrimary(request);
-    const settings = this.#requirePrimarySettings();
+    let settings = this.#requirePrimarySettings();
     if (request.fromLsn !== undefined) await this.#requireCleanShutdown(request.fromLsn);
     await Promise.all([recheckAccess(), configuration.baseFile.check()]);
     task.begin("start", "restarting in place");
     this.#isUnderWay = true;
     const restart = async () => {
-      const isUnchanged = () =>
-        JSON.stringify(configuration.effective) === settings && task.stopCount === stopCount;
+      const isUnchanged = () => isSameJson(configuration.effective, settings) && task.stopCount === stopCount;
       if (!isUnchanged()) throw unavailable("its configuration is being changed right now");
+      // The start shows every commit that still waits for a standby. The files change now, so that a full disk
+      // leaves the server running, and the member opens it again once its standbys have those commits.
+      if (settings.synchronousStandbyNames !== null && settings.isClosed !== true) {
+        settings = { ...settings, isClosed: true };
+        configuration.store(settings, request.epoch);
+      }
       configuration.apply();
       // The limits that the data would need as a standby are not applied. A primary may start with lower
       // values, and that is how a limit gets lowered.
@@ -114,7 +121,7 @@ export class InPlaceRestarter {
       throw unavailable(`its data does not end with a shutdown checkpoint at ${formatLsn(fromLsn)}`);
   }
 
-  #requirePrimarySettings(): string {
+  #requirePrimarySettings(): ManagedSettings {
     const { configuration, installation } = this.#components;
     const settings = configuration.effective;
     if (settings === null || settings.upstream !== null)
@@ -124,7 +131,7 @@ export class InPlaceRestarter {
         `PostgreSQL ${installation.version} may briefly acknowledge commits without its synchronous standbys after a start: install the latest minor version, or use 'guacamole switchover'`,
       );
     }
-    return JSON.stringify(settings);
+    return settings;
   }
 
   /** Shuts the primary down cleanly. @returns the LSN at which its shutdown checkpoint starts. */

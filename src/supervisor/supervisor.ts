@@ -646,6 +646,7 @@ export class Supervisor {
       ...ABILITY_FLAGS,
       ...(headway === null ? {} : { headway }),
       ...(this.#configuration.hasRuleSinceStart ? { hasRule: true } : {}),
+      isClosed: this.#configuration.isClosed,
       postgresVersion: this.#installation.version,
       ...(installedVersion === null ? {} : { installedVersion }),
       postmaster: reportPostmaster(

@@ -4,10 +4,11 @@
  *
  * If a session that waits for synchronous standbys is terminated, PostgreSQL makes its commit visible. So for
  * such a session only the connection is closed: the client goes elsewhere, and the backend process keeps
- * waiting.
+ * waiting. Where that is not enough, the member's next plan closes the server (`decision/failover/closed-server.ts`).
  */
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
+import type { MemberView } from "../../decision/member-view.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import type { LocalPostgres } from "../ports.ts";
 
@@ -16,24 +17,39 @@ const DEADLINE_MS = 1_000;
 export class ClientDisconnector {
   readonly #local: LocalPostgres;
   readonly #log: Log;
+  readonly #onStuck: () => void;
   #isRunning = false;
   /** The process ids of the waiting sessions whose connections are already closed. */
   #closedPids: readonly number[] = [];
+  #stuckClients: MemberView["stuckClients"];
 
-  constructor(local: LocalPostgres, log: Log) {
+  /** @param onStuck is called when clients are found that only the termination of a waiting commit can free. */
+  constructor(local: LocalPostgres, log: Log, onStuck: () => void) {
     this.#local = local;
     this.#log = log;
+    this.#onStuck = onStuck;
+  }
+
+  get stuckClients(): MemberView["stuckClients"] {
+    return this.#stuckClients;
+  }
+
+  /** Forgets the sessions, because they were terminated, or the primary is not cut off any more. */
+  forget(): void {
+    this.#closedPids = [];
+    this.#stuckClients = undefined;
   }
 
   /** Disconnects the clients. It never rejects, and after a failure the next check tries again. */
   async sendAway(): Promise<void> {
-    if (this.#isRunning) return;
+    if (this.#isRunning || this.#stuckClients !== undefined) return;
     this.#isRunning = true;
     try {
-      const waitingPids = await this.#local.probe.terminateClients("spared", DEADLINE_MS);
-      const pids = waitingPids.filter((pid) => !this.#closedPids.includes(pid));
-      if (pids.length > 0) await this.#closeWaitingConnections(pids);
-      this.#closedPids = waitingPids;
+      const { pids, isCrowded, canRedirect } = await this.#local.probe.terminateClients(DEADLINE_MS);
+      if (isCrowded || !(await this.#closeConnections(pids))) {
+        this.#stuckClients = { canRedirect };
+        this.#onStuck();
+      }
     } catch (error) {
       this.#log.warn("member.hang-up-failed", { what: "clients", error: messageOf(error) });
     } finally {
@@ -41,18 +57,16 @@ export class ClientDisconnector {
     }
   }
 
-  async #closeWaitingConnections(pids: readonly number[]): Promise<void> {
-    const fields = {
-      what: "clients",
-      why: "their commits wait on an isolated primary",
-    };
-    try {
-      await ask(this.#local.supervisor, { kind: "disconnect-clients", pids });
-    } catch (error) {
-      // The supervisor hangs. The clients must not wait for it, so their sessions are terminated instead.
-      this.#log.info("member.hang-up-failed", { ...fields, error: messageOf(error) });
-      await this.#local.probe.terminateClients("ended", DEADLINE_MS);
+  /** Returns false if the host does not allow closing one of these connections. */
+  async #closeConnections(waitingPids: readonly number[]): Promise<boolean> {
+    const pids = waitingPids.filter((pid) => !this.#closedPids.includes(pid));
+    if (pids.length > 0) {
+      const { isAnyConnected } = await ask(this.#local.supervisor, { kind: "disconnect-clients", pids });
+      if (isAnyConnected === true) return false;
+      const why = "their commits wait on an isolated primary";
+      this.#log.info("member.hung-up", { what: "clients", why, count: pids.length });
     }
-    this.#log.info("member.hung-up", { ...fields, count: pids.length });
+    this.#closedPids = waitingPids;
+    return true;
   }
 }

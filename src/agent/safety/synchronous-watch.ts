@@ -65,7 +65,7 @@ export class SyncStandbyNamesWatch {
     return this.#synchronous;
   }
 
-  /** Forgets the setting, because the server is not a primary any more. */
+  /** Forgets the setting and its position, because the server is no primary any more, or needs a later position. */
   forget(): void {
     this.#synchronous = null;
   }

@@ -94,12 +94,6 @@ type CheckFindings = Pick<
   | "entry"
 >;
 
-/** The callbacks for resolving a deadlock on a primary whose logins wait for a lock. */
-export interface LoginDeadlockCallbacks {
-  readonly isSyncStandbyLockedOut: () => boolean;
-  readonly onTerminated: (pid: number) => void;
-}
-
 /** Further facts that the member knows at a probe. */
 export interface CheckContext {
   /** The probe interval of an idle member. Null if the member is not idle. */
@@ -124,7 +118,6 @@ export class HealthChecks {
   readonly #probe: ProbePort;
   readonly #clock: Clock;
   readonly #onChange: () => void;
-  readonly #deadlockCallbacks: LoginDeadlockCallbacks | null;
   readonly #waitedMs: () => number;
   readonly #readLimitsWithoutSession: () => Promise<SharedLimitValues | null>;
   #isChecking = false;
@@ -161,13 +154,11 @@ export class HealthChecks {
     probe: ProbePort,
     clock: Clock,
     onChange: () => void,
-    locks: LoginDeadlockCallbacks | null = null,
     waitedMs = () => 0,
     readLimitsWithoutSession = (): Promise<SharedLimitValues | null> => Promise.resolve(null),
   ) {
     this.#readLimitsWithoutSession = readLimitsWithoutSession;
     this.#waitedMs = waitedMs;
-    this.#deadlockCallbacks = locks;
     this.#probe = probe;
     this.#clock = clock;
     this.#onChange = onChange;
@@ -201,6 +192,11 @@ export class HealthChecks {
     const { refusal, entry } = this.#latestResultFields;
     const failingSince = this.#connectionFailingSince ?? this.#writeFailingSince;
     return (failingSince ?? this.#lockWait ?? refusal ?? entry) != null;
+  }
+
+  /** The lock for which the last check has waited, if any. */
+  get lockWait(): LockWait | undefined {
+    return this.#lockWait;
   }
 
   /** Returns since when and why this server refuses sessions, or null if it was not seen to refuse any. */
@@ -354,17 +350,11 @@ export class HealthChecks {
     const instance = this.#serverInstance;
     const isFailing = this.#connectionFailingSince !== null || this.#writeFailingSince !== null;
     const deadlineMs = isFailing ? RETRY_DEADLINE_MS : CHECK_DEADLINE_MS;
-    const mayBeDeadlocked =
-      dueQuestion.isPrimary &&
-      this.#lockWait !== undefined &&
-      this.#deadlockCallbacks?.isSyncStandbyLockedOut() === true;
     const question: HealthCheckRequest = {
       ...dueQuestion,
-      ...(mayBeDeadlocked && { unblocksLogins: true }),
       ...(this.#diskImpairment.isWatching && { withClients: true }),
     };
-    void this.#probe.check(question, deadlineMs).then(({ endedPid, ...result }) => {
-      if (endedPid !== undefined) this.#deadlockCallbacks?.onTerminated(endedPid);
+    void this.#probe.check(question, deadlineMs).then((result) => {
       this.#isChecking = false;
       // No check takes much longer than its deadline, unless this process was paused. Such a pause is not
       // charged to the server.

@@ -75,7 +75,8 @@ export const ClusterSchema = t.Object(
     isInitialized: t.Boolean(),
     systemIdentifier: orNull(t.String()),
     isWritable: t.Boolean({
-      description: "The primary is out of recovery and not fenced, and enough synchronous standbys stream",
+      description:
+        "The primary is out of recovery, not fenced and open to applications, and enough synchronous standbys stream",
     }),
     isWritableUnknown: t.Optional(
       t.Literal(true, {

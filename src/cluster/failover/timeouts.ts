@@ -63,11 +63,8 @@ const SERVER_STALL_MS_MIN = 4_000;
 /** The minimum of `cutOffMs`. A standby reconnects in less than this. */
 export const CUT_OFF_MS_MIN = 2_000;
 /**
- * How long a primary that is cut off is read-only before its clients are disconnected.
- *
- * If the host does not allow closing a waiting client's connection, the session is terminated instead. Its
- * commit then becomes visible, although the successor may not have it. So load balancers first learn that
- * this server is no longer the primary, and get this time to send readers elsewhere.
+ * How long a primary that is cut off is read-only before its clients are disconnected. Load balancers first learn
+ * that this server is no longer the primary, and get this time to send the clients' next connections elsewhere.
  */
 export const DISCONNECT_GRACE_MS = 1_000;
 /**

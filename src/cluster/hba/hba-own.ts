@@ -104,6 +104,15 @@ export const UNKNOWN_BREAK_GLASS_RULES: readonly HbaRule[] = (["host", "local"] 
 }));
 
 /**
+ * The rules of a closed server, which come before those for applications. `all` does not match physical
+ * replication, which therefore goes on.
+ */
+export const CLOSED_RULES: readonly HbaRule[] = [
+  rule("local", "all", "all", "reject"),
+  rule("host", "all", "all", "reject"),
+];
+
+/**
  * Adds the link role to a `reject` rule, for a cluster without a link. The role can exist after an unlink: it
  * remains on a delayed or lagging standby, and a restore brings it back.
  */

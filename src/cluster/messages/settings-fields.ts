@@ -39,6 +39,7 @@ export const managedSettings: Reader<ManagedSettings> = object({
   admitsLink: flag,
   holdsWorkers: flag,
   holdsCancels: flag,
+  isClosed: flag,
   keptTimeline: optional(timelineId),
   access: optional(accessLines),
   late: optional(

@@ -65,7 +65,7 @@ export function isUnfencedPrimary(
 
 /**
  * Checks whether a member's PostgreSQL accepts writes. It must be the appointed primary of an epoch that is
- * not fenced, it must be out of recovery, and enough of its synchronous standbys must have flushed all the
+ * not fenced, it must be out of recovery and open to applications, and enough of its synchronous standbys must have flushed all the
  * WAL that it began with.
  *
  * Until they have, the next failover may undo what the primary shows: commits from before its promotion or
@@ -77,7 +77,7 @@ export function isUnfencedPrimary(
 export function isWritable(state: WritabilityState, memberId: MemberId, postgres: PostgresStatus): boolean {
   const { reign } = state;
   if (reign === null || reign.primaryId !== memberId || reign.fence !== null) return false;
-  return postgres.kind === "primary" && hasQuorum(state, postgres);
+  return postgres.kind === "primary" && postgres.isClosed !== true && hasQuorum(state, postgres);
 }
 
 function hasQuorum(state: WritabilityState, primary: PrimaryStatus): boolean {

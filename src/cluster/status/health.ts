@@ -119,6 +119,7 @@ const no = (reason: string): Verdict => ({ isOk: false, reason });
 
 const NO_CLUSTER_VERDICT = no("this member belongs to no cluster yet");
 const CUT_OFF_VERDICT = no("this host reaches neither the other members nor a standby");
+const CLOSED_VERDICT = no("PostgreSQL admits no application, because it may show unconfirmed commits");
 const UNKNOWN_LAG_VERDICT = no("the lag is unknown, because neither WAL nor the primary's position arrives");
 
 /** The part of the cluster state that the answers depend on. */
@@ -138,6 +139,10 @@ export function primaryNeedsLease({ reign, spec }: HealthState): boolean {
   return reign !== null && (refusesStaleReads(spec) || commitRulesOf(reign).some(({ isLeased }) => isLeased));
 }
 
+function isClosed(postgres: PostgresStatus | undefined): boolean {
+  return (postgres?.kind === "primary" || postgres?.kind === "standby") && postgres.isClosed === true;
+}
+
 /**
  * Returns the status of PostgreSQL that health checks go by, or null if it serves no client. If the
  * supervisor does not answer, the status from SQL is used. But then nobody knows whether a lease is still
@@ -146,7 +151,7 @@ export function primaryNeedsLease({ reign, spec }: HealthState): boolean {
 function servingPostgresOf({ self, state, isRefusing }: HealthView): PostgresStatus | null {
   if (self === null || isRefusing === true) return null;
   const served = asSeenByClients(self.postgres);
-  if (served.kind === "standby" && served.whyShut !== undefined) return null;
+  if (isClosed(served) || (served.kind === "standby" && served.whyShut !== undefined)) return null;
   if (served === self.postgres || served.kind !== "primary") return served;
   return primaryNeedsLease(state) ? self.postgres : served;
 }
@@ -160,6 +165,7 @@ function checkPrimary(view: HealthView | null): Verdict {
   if (!asAppointed.isOk || view === null || view.state.reign === null) return asAppointed;
   if (view.isCutOff === true) return CUT_OFF_VERDICT;
   if (view.isRefusing === true) return no("PostgreSQL refuses new sessions");
+  if (isClosed(view.self?.postgres)) return CLOSED_VERDICT;
   const postgres = servingPostgresOf(view);
   if (postgres?.kind !== "primary")
     return no("this member was chosen as primary, but its PostgreSQL is not promoted yet");
@@ -236,6 +242,7 @@ function checkUnconfirmed(view: HealthView | null): Verdict {
   const { reign } = state;
   if (!isUnfencedPrimary(reign, self)) return yes("this member is not the primary");
   if (view.isCutOff === true) return yes(CUT_OFF_VERDICT.reason);
+  if (isClosed(self.postgres)) return yes(CLOSED_VERDICT.reason);
   const postgres = asSeenByClients(self.postgres);
   const mayBePrimary = ["primary", "unresponsive", "unknown"].includes(postgres.kind);
   if (!mayBePrimary) return yes("PostgreSQL is not running as primary");
@@ -270,6 +277,7 @@ function checkStandbyLeader(view: HealthView | null): Verdict {
 
 function checkReplica(view: HealthView | null, query: URLSearchParams): Verdict {
   if (view === null) return NO_CLUSTER_VERDICT;
+  if (isClosed(view.self?.postgres)) return CLOSED_VERDICT;
   const standby = servingPostgresOf(view);
   const isUnadoptedStandby = unadoptedRoleOf(view) === "standby";
   if (standby?.kind !== "standby" && !isUnadoptedStandby) return no("PostgreSQL is not running as a standby");

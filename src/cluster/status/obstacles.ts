@@ -38,6 +38,8 @@ export interface LockWait {
   readonly catalog: string | null;
   /** The process that holds the lock. Null if it is unknown, or if a prepared transaction holds the lock. */
   readonly holderPid: number | null;
+  /** True if the lock keeps standbys out too, and its holder's commit waits for a standby. */
+  readonly awaitsStandby?: true;
 }
 
 export interface UnresolvedName {

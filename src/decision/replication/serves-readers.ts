@@ -32,7 +32,8 @@ export function servesReaders(view: ObservationView, member: Member, isPrimaryUn
   if (member.tags.isNoLoadBalance === true || status.isNoLoadBalance === true) return false;
   const { postgres } = status;
   if (postgres.kind !== "standby" || postgres.late !== undefined || postgres.isPaused === true) return false;
-  if (!acceptsSessions(postgres) || refusesSomeReaders(view, status)) return false;
+  if (!acceptsSessions(postgres) || postgres.isClosed === true || refusesSomeReaders(view, status))
+    return false;
   return (
     isPrimaryUnavailable ||
     postgres.walReceiver?.status === "streaming" ||

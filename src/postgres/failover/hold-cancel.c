@@ -1,6 +1,7 @@
 /*
  * Keeps a cancel request from ending a commit's wait for a standby (roadmap/0030-held-cancels.md). PostgreSQL
- * would report success for a commit that no standby has.
+ * would report success for a commit that no standby has. It also sends the clients of a closed server on to their
+ * next host (roadmap/0031-closed-servers.md).
  *
  * The few symbols are declared here, so that one file without headers serves every tested major and C library.
  */
@@ -9,8 +10,11 @@
 enum { SIGINT = 2, SA_RESTART = 0x10000000 };
 enum { XACT_EVENT_PRE_COMMIT = 5, XACT_EVENT_PARALLEL_PRE_COMMIT = 6 };
 enum { PGC_POSTMASTER = 1, PGC_S_ARGV = 4 };
+#define SQLSTATE(a, b, c, d, e) (a - '0' + ((b - '0') << 6) + ((c - '0') << 12) + ((d - '0') << 18) + ((e - '0') << 24))
+enum { LOGIN_REJECTED = SQLSTATE('2', '8', '0', '0', '0'), CANNOT_CONNECT_NOW = SQLSTATE('5', '7', 'P', '0', '3') };
 struct sigaction { void (*handler)(int); unsigned long mask[16]; int flags; void (*restorer)(void); };
 typedef void Utility(void *, const char *, bool, int, void *, void *, void *, void *), Executor(void *, int);
+typedef void Logger(void *);
 
 extern int sigaction(int, const struct sigaction *, struct sigaction *), raise(int), atoi(const char *);
 extern char *strstr(const char *, const char *);
@@ -24,6 +28,9 @@ extern int CreateCommandTag(void *);
 extern bool IsTransactionBlock(void);
 extern unsigned GetTopTransactionIdIfAny(void);
 extern long GetCurrentStatementStartTimestamp(void);
+extern Logger *emit_log_hook;
+extern bool ClientAuthInProgress;
+extern int geterrcode(void), errcode(int), errhint(const char *, ...);
 
 static bool is_held;
 static volatile int was_signalled;
@@ -32,6 +39,7 @@ static struct sigaction usual_action;
 static long cancelled_statement;
 static Utility *next_utility;
 static Executor *next_executor;
+static Logger *next_logger;
 
 static void note_signal(int signal) { was_signalled = true; }
 
@@ -88,6 +96,21 @@ static void on_utility(void *plan, const char *sql, bool is_shared, int context,
   next_utility(plan, sql, is_shared, context, parameters, environment, receiver, completion);
 }
 
+/*
+ * libpq tries its next host after "cannot connect now", but not after a rejection by pg_hba.conf. This hook runs
+ * before the error is sent, and the rules alone decide who is rejected.
+ */
+static void on_log(void *error) {
+  if (ClientAuthInProgress && geterrcode() == LOGIN_REJECTED) {
+    const char *closed = GetConfigOption("guacamole.closed", true, false);
+    if (closed && *closed) {
+      errcode(CANNOT_CONNECT_NOW);
+      errhint("This server admits no application while it may show unconfirmed commits. See 'guacamole status'.");
+    }
+  }
+  if (next_logger) next_logger(error);
+}
+
 /* PostgreSQL refuses the module unless this matches its own build, so an untested major gets the number 0. */
 const void *Pg_magic_func(void) {
   static struct { int size, version, limits[4]; char vendor[32]; const char *name, *release; } magic = {
@@ -109,4 +132,8 @@ void _PG_init(void) {
   ProcessUtility_hook = on_utility;
   next_executor = ExecutorStart_hook ? ExecutorStart_hook : standard_ExecutorStart;
   ExecutorStart_hook = on_executor;
+  next_logger = emit_log_hook;
+  emit_log_hook = on_log;
+  /* A server that has run since before an upgrade of guacamole may have a module without that hook. */
+  SetConfigOption("guacamole.redirects", "on", PGC_POSTMASTER, PGC_S_ARGV);
 }

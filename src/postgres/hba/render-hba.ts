@@ -3,6 +3,7 @@
  */
 
 import {
+  CLOSED_RULES,
   DEFAULT_RULES,
   internalRules,
   REPLICATION_ROLE,
@@ -22,6 +23,7 @@ export function renderHba(
   asksPassword = false,
   admitsPoolers = false,
   admitsLink = false,
+  isClosed = false,
 ): string {
   return [
     "# Written by guacamole. Changes made here are lost.",
@@ -29,6 +31,12 @@ export function renderHba(
     "# Break-glass access.",
     ...breakGlassRules,
     ...UNKNOWN_BREAK_GLASS_RULES.map(renderRuleLine),
+    ...(isClosed
+      ? [
+          "# No application gets in until standbys have confirmed every commit.",
+          ...CLOSED_RULES.map(renderRuleLine),
+        ]
+      : []),
     "",
     ...(access === null ? DEFAULT_RULES.map(renderRuleLine) : access.hba),
     "",

@@ -108,6 +108,7 @@ export function hashSettings(settings: ManagedSettings): string {
     ...(settings.admitsLink === true ? ["admits-link"] : []),
     ...(settings.holdsWorkers === true ? ["holds-workers"] : []),
     ...(settings.holdsCancels === true ? ["holds-cancels"] : []),
+    ...(settings.isClosed === true ? ["closed"] : []),
     ...(upstream?.outside === undefined ? [] : [["outside", serializeExternalUpstream(upstream.outside)]]),
     ...(upstream?.addresses === undefined ? [] : [["addresses", upstream.addresses]]),
     ...(upstream?.asksPassword === true ? ["upstream-asks-password"] : []),
@@ -380,6 +381,8 @@ export function renderPostgresqlConf(settings: ManagedSettings, paths: ConfigPat
     ...(settings.holdsWorkers === true
       ? [renderLine([LIBRARY_PATH, decoyLibraryPath(paths.configFile, libraryPath)])]
       : []),
+    // With this parameter, guacamole's module marks a refused login as passing (`failover/hold-cancel.c`).
+    ...(settings.isClosed === true ? [renderLine(["guacamole.closed", "on"])] : []),
     ...include(paths.keptWalFile),
     "",
   ].join("\n");

@@ -9,6 +9,7 @@
 
 import postgres from "postgres";
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
+import { BREAK_GLASS_PREFIX } from "../../cluster/roles/break-glass.ts";
 import type { LockWait } from "../../cluster/status/obstacles.ts";
 import { GUACAMOLE_APPLICATION_NAME } from "../local-session.ts";
 import type { ProbeRow, StandbyRow } from "../probe-query.ts";
@@ -30,12 +31,6 @@ export const CATALOG_NAMES_QUERY = `
     UNION ALL SELECT oid, rolname FROM pg_roles WHERE rolname = '${REPLICATION_ROLE}'
   ) AS named (oid, name)`;
 
-/**
- * Loads the superusers into the session's cache. To terminate a session, PostgreSQL looks up that session's
- * role, and only superusers lock shared catalogs.
- */
-export const CACHE_SUPERUSERS_QUERY = "SELECT count(pg_get_userbyid(oid)) FROM pg_roles WHERE rolsuper";
-
 /** The OID of `pg_database`. A login also locks its database, as an object of this catalog. */
 const PG_DATABASE_OID = 1262;
 
@@ -45,10 +40,6 @@ const PG_DATABASE_OID = 1262;
  * an exclusive lock blocks logins too. The query then names a process that the queued one waits for.
  *
  * If `$1` is true, the query also makes the test write.
- *
- * If `$2` is true, the holder is terminated, provided that the catalog is shared (like the catalogs that a
- * standby's login reads) and that the holder's commit waits for a standby. The commit remains valid, and its
- * client gets no acknowledgement.
  */
 export const LOCK_QUERY = `
   WITH locks AS MATERIALIZED (
@@ -68,8 +59,7 @@ export const LOCK_QUERY = `
   SELECT
     (SELECT relation::text FROM awaited) AS relation,
     (SELECT pid FROM holder) AS holder,
-    (SELECT pg_terminate_backend(pid) FROM holder
-      WHERE $2::boolean AND database = 0::oid AND EXISTS (SELECT FROM pg_stat_get_activity(holder.pid) WHERE wait_event = 'SyncRep')) AS is_ended,
+    EXISTS (SELECT FROM holder, pg_stat_get_activity(holder.pid) WHERE database = 0::oid AND wait_event = 'SyncRep') AS awaits_standby,
     CASE WHEN $1::boolean AND NOT pg_is_in_recovery() THEN pg_logical_emit_message(true, '${GUACAMOLE_APPLICATION_NAME}', '')::text END AS written`;
 
 export interface LockRow {
@@ -77,7 +67,8 @@ export interface LockRow {
   readonly relation: string | null;
   /** The process that holds the lock. Null if a prepared transaction holds it. */
   readonly holder: number | null;
-  readonly is_ended: boolean | null;
+  /** True if the catalog is shared, like those that a standby's login reads, and the holder's commit waits. */
+  readonly awaits_standby: boolean;
 }
 
 /**
@@ -85,11 +76,35 @@ export interface LockRow {
  * @param names the names of the catalogs, by OID.
  */
 export function lockWaitOf(
-  { relation, holder }: Omit<LockRow, "is_ended">,
+  { relation, holder, awaits_standby }: LockRow,
   names: Readonly<Record<string, string>>,
 ): LockWait | null {
-  return relation === null ? null : { catalog: names[relation] ?? null, holderPid: holder };
+  if (relation === null) return null;
+  return {
+    catalog: names[relation] ?? null,
+    holderPid: holder,
+    ...(awaits_standby && { awaitsStandby: true }),
+  };
 }
+
+/**
+ * Returns one row of the type `SessionsToEnd`. `$1` is the process that holds a catalog lock, or 0. That process is
+ * never spared. While it holds its lock, the names of roles cannot be read, so break-glass sessions are not spared either.
+ */
+export const SESSIONS_TO_END_QUERY = `
+  WITH sessions AS MATERIALIZED (
+    SELECT pid, wait_event IS NOT DISTINCT FROM 'SyncRep' AS is_waiting, CASE
+      WHEN pid = $1::int THEN false
+      WHEN backend_type <> 'client backend' THEN true
+      WHEN client_addr IS NULL AND usesysid = (SELECT usesysid FROM pg_stat_get_activity(pg_backend_pid())) THEN true
+      WHEN $1::int = 0 THEN starts_with(pg_get_userbyid(usesysid)::text, '${BREAK_GLASS_PREFIX}')
+      ELSE false
+    END AS is_spared
+    FROM pg_stat_get_activity(NULL)
+  )
+  SELECT coalesce(json_agg(pid) FILTER (WHERE is_spared), '[]') AS "sparedPids",
+    coalesce(json_agg(pid) FILTER (WHERE is_waiting AND NOT is_spared), '[]') AS "waitingPids"
+  FROM sessions`;
 
 /**
  * The part of `PROBE_QUERY` that can change on a primary while the catalogs do not change. It takes no lock,

@@ -138,7 +138,13 @@ export const HANDLERS = {
     what === "copy"
       ? task.abortCopy()
       : postmaster.terminateWalReceiver(configuration.effective?.memberName ?? ""),
-  "disconnect-clients": ({ postmaster }, { pids }) => postmaster.disconnectClients(pids),
+  "disconnect-clients": ({ postmaster }, { pids }) => ({
+    isAnyConnected: !postmaster.disconnectClients(pids),
+  }),
+  "end-sessions": ({ postmaster, configuration }, request) => {
+    if (!configuration.isClosed) throw unavailable("PostgreSQL still admits applications");
+    postmaster.endSessions(request);
+  },
   "end-stalled-logins": ({ postmaster }) => ({ endedLogins: postmaster.terminateStalledLogins() }),
 
   initdb: ({ cloning }, request) => cloning.initdb(request),

@@ -218,10 +218,22 @@ export const MESSAGES = {
   /** Terminates either the WAL receiver, so that PostgreSQL reconnects, or the running clone or rewind. */
   "hang-up": message({ request: { what: oneOf(["receiver", "copy"]) }, deadlineMs: 2_000 }),
   /**
-   * Closes the connections of the given sessions without terminating their processes. If the host does not
-   * allow that, the session is terminated instead.
+   * Closes the connections of the given sessions without terminating their processes, and answers whether the
+   * host has kept one open. A supervisor of 0.9.0 terminates such a session instead.
    */
-  "disconnect-clients": message({ request: { pids: listOf(wholeNumber) }, deadlineMs: 1_000 }),
+  "disconnect-clients": message({
+    request: { pids: listOf(wholeNumber) },
+    answer: parseUnchecked<{ readonly isAnyConnected?: boolean }>,
+    deadlineMs: 1_000,
+  }),
+  /**
+   * Terminates the sessions and logins of a closed server, except `sparedPids`. The processes `waitingPids` come
+   * last, because their commits then become visible.
+   */
+  "end-sessions": message({
+    request: { sparedPids: listOf(wholeNumber), waitingPids: listOf(wholeNumber) },
+    deadlineMs: 5_000,
+  }),
   /** Terminates the connections that have stalled during their login. */
   "end-stalled-logins": message({
     answer: parseUnchecked<{ readonly endedLogins: number }>,

@@ -94,6 +94,8 @@ export interface SupervisorReport {
   readonly headway?: ProgressReport;
   /** Set if the server has had `synchronous_standby_names` ever since its start, so that its commits would wait. */
   readonly hasRule?: true;
+  /** Whether the server is closed to applications. Absent from a supervisor of 0.9.0, which cannot close it. */
+  readonly isClosed?: boolean;
   readonly postgresVersion: string;
   /**
    * The minor version that a restart would start. Absent if the programs are incomplete or of another major

@@ -13,7 +13,7 @@ describePrimary((primary) => {
     return { sql, pid: row?.pid ?? 0 };
   };
 
-  test("applications are let go, even idle ones, and again if they come straight back; superusers on the host and break-glass access stay", async () => {
+  test("applications are let go, even idle ones, and again if they come straight back; superusers on the host, break-glass access and sessions that have written stay", async () => {
     const { server } = primary;
     server.sql("CREATE ROLE app LOGIN PASSWORD 'x'");
     server.sql("CREATE ROLE dba LOGIN SUPERUSER PASSWORD 'x'");
@@ -28,6 +28,9 @@ describePrimary((primary) => {
     // The server rejects a break-glass role that has no grant, so the role gets that name after its login.
     server.sql("ALTER ROLE rescuer RENAME TO guacamole_bg_1");
     const idle = await open("127.0.0.1", "app");
+    // This session could begin to commit before a signal reaches it.
+    const writing = await open("127.0.0.1", "app");
+    await writing.sql.unsafe("BEGIN; SELECT pg_current_xact_id()");
     const loadedAt = server.sql("SELECT pg_conf_load_time()");
     server.sql("SELECT pg_reload_conf()");
     await untilTrue("it has reloaded", () => server.sql("SELECT pg_conf_load_time()") !== loadedAt);
@@ -35,19 +38,22 @@ describePrimary((primary) => {
     await server.probe.readStatus(WAIT_MS_MAX);
     const later = await open("127.0.0.1", "app");
     for (const { sql } of Object.values(used)) await sql`SELECT 1`;
-    const sessions = { ...used, idle, later };
+    const sessions = { ...used, idle, writing, later };
     const left = (): readonly string[] => {
       const pids = new Set(server.sql("SELECT pid FROM pg_stat_activity").trim().split("\n"));
       return Object.entries(sessions).flatMap(([name, { pid }]) => (pids.has(String(pid)) ? [name] : []));
     };
     try {
-      expect(await server.probe.terminateClients("spared", WAIT_MS_MAX)).toEqual([]);
-      await untilTrue("the earlier sessions have ended", () => left().length <= 3);
-      await untilTrue("the later session has ended", async () => {
-        await server.probe.terminateClients("spared", WAIT_MS_MAX);
-        return left().length <= 2;
+      expect(await server.probe.terminateClients(WAIT_MS_MAX)).toMatchObject({
+        pids: [writing.pid],
+        isCrowded: false,
       });
-      expect(left()).toEqual(["dbaOnHost", "breakGlass"]);
+      await untilTrue("the earlier sessions have ended", () => left().length <= 4);
+      await untilTrue("the later session has ended", async () => {
+        await server.probe.terminateClients(WAIT_MS_MAX);
+        return left().length <= 3;
+      });
+      expect(left()).toEqual(["dbaOnHost", "breakGlass", "writing"]);
     } finally {
       await Promise.all(Object.values(sessions).map(({ sql }) => sql.end({ timeout: 0 })));
     }

@@ -143,12 +143,22 @@ export class Invariants {
    * F11: somebody reads from a primary that is said to take writes. What a server finds when it starts is visible at once; of its own
    * commits those that are acknowledged are.
    */
-  read({ postgres, supervisor }: Host): void {
-    for (const record of postgres.wal) {
+  read({ postgres, supervisor }: Host, records: readonly WalRecord[] = postgres.wal): void {
+    for (const record of records) {
       if (this.#acknowledged.has(record) || record.server === postgres.server) continue;
       this.#shown.add(record);
       this.#note(record, supervisor.promises.walEpoch);
     }
+  }
+
+  /** F11: a client looks its commit up where it has sent it, on a server that has started since, and follows nobody. */
+  lookUp(host: Host): void {
+    const { name, postgres, supervisor } = host;
+    const { settings } = supervisor;
+    const admits = postgres.kind === "primary" || postgres.kind === "standby";
+    if (!admits || settings?.synchronousStandbyNames == null || settings.isClosed === true) return;
+    const last = postgres.wal.at(-1);
+    if (last?.by === name && settings.upstream === null) this.read(host, [last]);
   }
 
   /** L1: what a consumer of logical replication got counts like a commit that a client was told of. */

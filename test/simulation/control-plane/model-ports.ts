@@ -2,9 +2,11 @@
  * How a member's process reaches the supervisor and PostgreSQL beside it. Each question takes a while on its way there and
  * back; between the two, and between two questions, anything may happen.
  */
+
 import type { ProbePort, SupervisorPort } from "../../../src/agent/ports.ts";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
+import type { RemainingClients } from "../../../src/cluster/failover/closed-server.ts";
 import { REPLAYING_OWN_WAL, type SharedLimitValues } from "../../../src/cluster/observation.ts";
 import type {
   ChangeIndicators,
@@ -423,13 +425,17 @@ export class ModelProbePort implements ProbePort {
     });
   }
 
-  async terminateClients(_waiting: string, deadlineMs: number): Promise<readonly number[]> {
+  async terminateClients(deadlineMs: number): Promise<RemainingClients> {
     // The member repeats it at each look, which a scenario tells once.
     if (this.#world.nowMs - this.#endedAtMs > REPEATED_MS)
       this.#world.observer?.acts(this.#host, { kind: "end-sessions" });
     this.#endedAtMs = this.#world.nowMs;
     await this.#work(deadlineMs, () => this.#invariants.letClientsGo(this.#host));
-    return [];
+    return { pids: [], isCrowded: false, canRedirect: true };
+  }
+
+  sessionsToEnd(): never {
+    throw new Error("the model has no sessions that hold a lock, or that cannot be disconnected");
   }
 
   async checkpoint(

@@ -373,6 +373,7 @@ export class ModelSupervisor {
       work: this.#resuming === null ? this.#progress() : RESTARTING,
       settingsHash: settings === null ? null : JSON.stringify(settings),
       ...(hasRuleSinceStart(this.#kept) && { hasRule: true }),
+      isClosed: settings?.isClosed === true,
       // The model has no cancel requests, so its server gets the module without a restart.
       cancelHold: { isLoaded: settings?.holdsCancels === true },
       dialled: settings?.upstream == null ? null : { host: settings.upstream.host },
@@ -576,7 +577,9 @@ export class ModelSupervisor {
     const refused = isFollower ? refusePledged(this.promises, epoch) : refuseStale(this.promises, epoch);
     if (refused !== null) return false;
     this.promises = withSettings(this.promises, request);
-    this.#synced = mayUseSettingsBeforeFsync(this.promises, this.#kept?.epoch, epoch) ? this.#kept : null;
+    const isSyncedLater =
+      settings.isClosed !== true && mayUseSettingsBeforeFsync(this.promises, this.#kept?.epoch, epoch);
+    this.#synced = isSyncedLater ? this.#kept : null;
     const isRunning = this.#postgres.isRunning && !this.faults.trustsTheRuleInTheFiles;
     this.#kept = { ...ruleRecordOf(this.#kept, settings, isRunning), epoch };
     if (isFollower) this.#lastFollowed = this.#kept;
@@ -608,6 +611,8 @@ export class ModelSupervisor {
     const hasEndedThere = kind === "stopped" && !hasStandbySignal && wal.length - 1 === fromLsn;
     const isFit = fromLsn === undefined ? kind === "primary" : hasEndedThere && !this.isRestored;
     if (!isFit || this.#resuming !== null || !this.#mayGoOn(epoch, needsLease)) return false;
+    if (this.#kept?.settings.synchronousStandbyNames != null)
+      this.#kept = { ...this.#kept, settings: { ...this.#kept.settings, isClosed: true } };
     if (fromLsn === undefined) this.#postgres.stop();
     if (this.#postgres.isFinal)
       this.#resuming = { epoch, needsLease, atMs: this.#world.hostMs() + RESUME_MS };

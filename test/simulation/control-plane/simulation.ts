@@ -265,11 +265,13 @@ export class Simulation {
     if (isServing && chance.is(0.1)) ask(host);
   }
 
-  /** As through a load balancer: from whoever says that it takes writes. */
+  /** As through a load balancer: from whoever says that it takes writes. Or as a client that keeps to one address. */
   #read(): void {
     const host = this.#world.chance.pick(this.#world.hosts);
     const { id, postgres, process } = host;
-    if (!isAlive(host) || postgres.kind !== "primary" || postgres.isFrozen) return;
+    if (!isAlive(host) || postgres.isFrozen) return;
+    this.#invariants.lookUp(host);
+    if (postgres.kind !== "primary") return;
     const own = process?.board.observations(0).find(({ status }) => status.memberId === id);
     const isSaidToWrite =
       this.#world.sabotage === "show-what-no-standby-has" ||

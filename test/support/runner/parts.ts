@@ -124,6 +124,7 @@ const REAL_TESTS: Runs = [
       "consensus-partitions",
       "life-of-a-cluster",
       "outlived-lease",
+      "closed-servers",
       "defaults-by-commands",
     ),
     ...using({ SWITCHOVERS: "3" }, e2e("planned-changes")),
@@ -322,7 +323,7 @@ const SUBJECT_EXTRAS: Readonly<Record<string, Runs>> = {
     ...filesIn(PACKAGES, "defaults-by-compose"),
     ...filesIn(MANUAL, "defaults-by-ansible"),
   ],
-  failover: using(OLDEST_AND_NEWEST, e2e("vanished-wal")),
+  failover: using(OLDEST_AND_NEWEST, e2e("vanished-wal", "abandoned-commits")),
   replication: [
     ...using({ GUACAMOLE_TEST_MAJORS: "17,18", CHANGES_OF_PRIMARY: "10" }, e2e("logical-replication")),
     ...using(OLDEST_AND_NEWEST, e2e("upstreams", "warm-standbys")),

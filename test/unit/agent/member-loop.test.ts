@@ -119,7 +119,8 @@ class Member {
         readStatus: async () => (isPrimary ? probed : standby()),
         provision: async () => {},
         unblockReplay: async () => {},
-        terminateClients: async () => [],
+        terminateClients: async () => ({ pids: [], isCrowded: false, canRedirect: true }),
+        sessionsToEnd: async () => ({ sparedPids: [], waitingPids: [] }),
         switchWal: async () => {},
         checkpoint: () => {
           const checkpoint = Promise.withResolvers<void>();

@@ -33,6 +33,7 @@ const SAMPLES: readonly SupervisorRequest[] = [
     return envelope.ok ? [envelope.value.request] : [];
   }),
   { kind: "end-host", begin: { withinMs: 180_000, drainMs: 60_000, isFinal: true } },
+  { kind: "end-sessions", sparedPids: [10, 11], waitingPids: [12] },
   { kind: "follow-end", word: { step: "handing-over", awaited: "the switchover" } },
   { kind: "hand-over", dropsWatchdog: true },
   { kind: "prepare-copy-storage", parent: "/staging", originals: ["/backup/base"] },
@@ -129,7 +130,8 @@ describe("a member's client", () => {
       const { client } = await connect(released.parseEnvelope, {});
       // The first kind precedes all work of a new option on an empty host, so its refusal only ends that command.
       // After a refusal of the second, a server without a session reports no limits, as in the previous release.
-      const mayBeRefused = ["prepare-copy-storage", "read-limits"];
+      // The third goes only to a supervisor that reports whether its server is closed.
+      const mayBeRefused = ["prepare-copy-storage", "read-limits", "end-sessions"];
       for (const request of SAMPLES.filter(({ kind }) => !mayBeRefused.includes(kind)))
         expect({ request, ...(await client.request(request)) }).toMatchObject({ request, ok: true });
     },
