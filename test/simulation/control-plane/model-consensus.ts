@@ -3,6 +3,7 @@
  * leads, and what it has heard of the others.
  */
 
+import { hasStarted } from "../../../src/agent/failed-starts.ts";
 import { REPORT_ADDRESSES_METHOD } from "../../../src/agent/members/address-loop.ts";
 import { LEASE_METHOD, type LeaseGrant } from "../../../src/agent/safety/lease-grants.ts";
 import type { LogIndex, MemberId, Term } from "../../../src/base/ids.ts";
@@ -15,7 +16,7 @@ import type {
   RaftStatus,
 } from "../../../src/cluster/consensus.ts";
 import { idleHeartbeatExtraMsOf } from "../../../src/cluster/failover/timeouts.ts";
-import { acceptsSessions, type MemberStatus, type Observation } from "../../../src/cluster/observation.ts";
+import type { MemberStatus, Observation } from "../../../src/cluster/observation.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import type { DigestEntry } from "../../../src/peer/status-codec.ts";
 import type { Group } from "./group.ts";
@@ -225,7 +226,7 @@ export class ModelConsensus implements Consensus {
   publish(status: MemberStatus): void {
     const nowMs = this.#world.hostMs(this.#host);
     const { reign } = this.state;
-    if (acceptsSessions(status.postgres)) this.#host.supervisor.failedStarts = 0;
+    if (hasStarted(status.postgres)) this.#host.supervisor.failedStarts = 0;
     if (status.reason === "handing-over" && reign !== null) this.#process.handedOver = reign.epoch;
     this.#status = { status, atMs: nowMs };
     this.#invariants.checkReason(status.reason);
