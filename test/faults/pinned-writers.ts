@@ -94,8 +94,9 @@ export class PinnedWriters {
   async #inSession(server: RecordedServer, work: (sql: postgres.Sql) => Promise<void>): Promise<void> {
     const sql = connect(server, PINNED_LOGIN, 1, { keep_alive: KEEP_ALIVE_SECONDS });
     this.#sessions.add(sql);
-    // A fault may refuse or end any session, and an error promises nothing.
-    await work(sql).catch(() => {});
+    await work(sql).catch(() => {
+      // A fault may refuse or end any session, and an error promises nothing.
+    });
     this.#sessions.delete(sql);
     await sql.end({ timeout: 0 });
   }
