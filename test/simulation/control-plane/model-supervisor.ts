@@ -81,6 +81,8 @@ export interface Volume {
   readonly promises: FencingState;
   readonly aside: readonly WalRecord[] | null;
   readonly presence: VolumePresence | null;
+  /** Other settings are sent again before they matter, but only these show that the data must stay closed. */
+  readonly closedSettings: (RuleRecord & { readonly epoch: Epoch }) | null;
 }
 
 /** What changes something. */
@@ -260,6 +262,7 @@ export class ModelSupervisor {
       promises: this.promises,
       aside: this.aside,
       presence: this.#presence,
+      closedSettings: this.#kept?.settings.isClosed === true ? this.#kept : null,
     };
   }
 
@@ -269,7 +272,7 @@ export class ModelSupervisor {
     this.promises = volume?.promises ?? INITIAL_FENCING_STATE;
     this.aside = volume?.aside ?? null;
     this.#presence = withAbsenceRecorded(volume?.presence ?? null, this.#world.wallMs());
-    this.#kept = null;
+    this.#kept = volume?.closedSettings ?? null;
     this.#synced = null;
   }
 
