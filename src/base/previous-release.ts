@@ -1,5 +1,5 @@
 /** The oldest release that works side by side with this one. Its feature level is `OLDEST_LEVEL`. */
-export const PREVIOUS_RELEASE = "0.8.0";
+export const PREVIOUS_RELEASE = "0.9.0";
 
 /**
  * Checks whether a name begins with a version before `PREVIOUS_RELEASE`. A run from the sources has the version

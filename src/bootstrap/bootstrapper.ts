@@ -217,8 +217,7 @@ export class Bootstrapper {
   }
 
   #joinTokenIn(answer: Answer): string | null {
-    if (answer.kind === "encrypted-join-token") return this.#tokenKey.decrypt(answer.token);
-    return answer.kind === "join-token" ? answer.token : null;
+    return answer.kind === "encrypted-join-token" ? this.#tokenKey.decrypt(answer.token) : null;
   }
 
   /**
@@ -325,7 +324,6 @@ export class Bootstrapper {
     });
     if (!response.ok) return { kind: "refused", why: response.error.why };
     const token = String(response.value["token"]);
-    if (tokenKey === null) return { kind: "join-token", token };
     const encrypted = TokenKey.encryptFor(tokenKey, token);
     return encrypted === null
       ? { kind: "refused", why: `the release on ${newcomer.name} is incompatible` }

@@ -30,9 +30,9 @@ export interface Admission {
   readonly replaces: string | null;
   /**
    * The public key to which the join token is encrypted. It comes from the address that has admitted the
-   * newcomer, so a host that only poses as the newcomer cannot read the token. Null for a host that runs 0.8.0.
+   * newcomer, so a host that only poses as the newcomer cannot read the token.
    */
-  readonly tokenKey: string | null;
+  readonly tokenKey: string;
 }
 
 /** Decides whether the newcomer may join, and whether it replaces a member. The error says why it is refused. */
@@ -60,10 +60,10 @@ export function decideAdmission(
   const isAtOwnAddress = existingMember !== undefined && existingMember.isLeaving !== true;
   const host = isAtOwnAddress ? hostAtAddress : findListedHost(newcomer, listedHosts);
   if (!host.ok) return host;
-  const { standing, tokenKey = null } = host.value;
+  const { standing, tokenKey } = host.value;
   if (host.value.name !== name || standing.kind !== "empty")
     return err(`${addressClause}, but the host that answers is no empty host of that name`);
-  if (tokenKey === null && state.featureLevel >= 11)
+  if (tokenKey === undefined)
     return err(`the release on ${name} is too old for this cluster: install the one that the members run`);
   return ok({ replaces: existingMember === undefined ? null : name, tokenKey });
 }

@@ -15,7 +15,7 @@ export interface HostSelfReport {
   readonly clusterName: string;
   /** Whether the host is empty, is entering a cluster, or is a member of one. */
   readonly standing: HostState;
-  /** The public key of the host's `TokenKey`. Absent if the host runs 0.8.0. */
+  /** The public key of the host's `TokenKey`. Absent if its release is too old to be admitted. */
   readonly tokenKey?: string;
   /** Absent if the host has no spec file, or is not a member of a cluster that has yet to be initialized. */
   readonly file?: SpecFileStatus;
@@ -80,8 +80,6 @@ export type Answer =
   | { readonly kind: "presence"; readonly presence: HostSelfReport }
   /** The token is encrypted with the `tokenKey` of the host that is admitted. */
   | { readonly kind: "encrypted-join-token"; readonly token: string }
-  /** The token is not encrypted for one host, because the member or the newcomer runs 0.8.0. */
-  | { readonly kind: "join-token"; readonly token: string }
   | { readonly kind: "link-token"; readonly token: string }
   /**
    * The site has no primary yet, so the request for a link token should be repeated. `clusterId` is null if
@@ -109,7 +107,7 @@ export function parseBootstrapRequest(text: string): Result<BootstrapRequest, st
 export function parseAnswer(text: string): Result<Answer, string> {
   const message = parseJsonObject<JsonObject>(text);
   const { kind, token, why, clusterId } = message ?? {};
-  const hasToken = kind === "encrypted-join-token" || kind === "join-token" || kind === "link-token";
+  const hasToken = kind === "encrypted-join-token" || kind === "link-token";
   if (hasToken && isText(token)) return ok({ kind, token });
   if (kind === "link-later" && isText(why) && (clusterId === null || isText(clusterId)))
     return ok({ kind, why, clusterId });

@@ -250,11 +250,11 @@ export interface MemberStatus
   readonly awaitsClone?: true;
   /** Set on a standby whose promotion would have to wait for a checkpoint that proves its rule (F29). */
   readonly isRuleUnproven?: true;
-  /** Absent if the supervisor does not answer, or runs the previous release. */
+  /** Absent if the supervisor does not answer. */
   readonly cancelHold?: CancelHoldStatus;
   /**
    * Set while the supervisor makes a WAL file that this server needs to serve a standby
-   * (`postgres/wal/brief-timelines.ts`). The previous release makes none, and ignores the field.
+   * (`postgres/wal/brief-timelines.ts`).
    */
   readonly isCopyingWal?: true;
   /**
@@ -280,7 +280,7 @@ export interface MemberStatus
   readonly crowding?: ConnectionShortages;
   /**
    * The standbys that stream, but whose PostgreSQL keeps failing to answer at its advertised address. Only a
-   * primary reports them. The previous release tries no address, and ignores the field.
+   * primary reports them.
    */
   readonly unreachableStandbyIds?: readonly MemberId[];
   /**

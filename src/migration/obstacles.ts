@@ -1,6 +1,7 @@
 /** Decides whether a member's state can be migrated, before anything is changed. */
 import { defined } from "../base/assert.ts";
 import type { LogIndex } from "../base/ids.ts";
+import { PREVIOUS_RELEASE } from "../base/previous-release.ts";
 import { apply } from "../cluster/apply.ts";
 import type { Command } from "../cluster/command.ts";
 import { FEATURE_LEVEL, OLDEST_LEVEL } from "../cluster/feature-level.ts";
@@ -35,10 +36,10 @@ export function whyNotMigrated(
 ): string | null {
   const older = answers.filter(({ featureLevel }) => featureLevel < FEATURE_LEVEL).map(({ name }) => name);
   if (older.length > 0)
-    return `an earlier release of guacamole still runs on ${older.join(" and ")}. Stop guacamole and PostgreSQL on all hosts first. To upgrade without downtime, put the former release back here, upgrade every member to 0.8.0, and run 'guacamole upgrade finish'`;
+    return `an earlier release of guacamole still runs on ${older.join(" and ")}. Stop guacamole and PostgreSQL on all hosts first. To upgrade without downtime, put the former release back here, upgrade every member one release at a time up to ${PREVIOUS_RELEASE}, and run 'guacamole upgrade finish' after each`;
   // The other members may have applied that entry. They need no migration, and no leader would finish this one.
   if (unapplied.some(({ change }) => change.kind === "raise-feature-level" && change.level >= OLDEST_LEVEL))
-    return "this member was stopped just as the cluster finished its upgrade to 0.8.0. Run 0.8.0 here until 'guacamole status' shows the member, and no migration is needed";
+    return `this member was stopped just as the cluster finished its upgrade to ${PREVIOUS_RELEASE}. Run ${PREVIOUS_RELEASE} here until 'guacamole status' shows the member, and no migration is needed`;
   // A migrated member has passed the next check. If its log is no shorter, this one has only missed the operation's end.
   if (answers.some(({ logIndex = 0 }) => logIndex >= lastIndex)) return null;
   const latest = unapplied.reduce(

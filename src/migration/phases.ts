@@ -24,24 +24,32 @@ interface Migrated {
  */
 export function beginMigration(state: ClusterState, stamp: MigrationStamp): ClusterState {
   const migration = { fromLevel: state.featureLevel };
-  return { ...migrateState(state, raiseCommand(stamp)), featureLevel: FEATURE_LEVEL, migration };
+  const featureLevel = FEATURE_LEVEL;
+  return { ...migrateState(state, raiseCommand(featureLevel, stamp)), featureLevel, migration };
 }
 
-/** Runs the steps again, because they also concern the old commands that were applied since the first phase. */
+/**
+ * Runs the steps again, because they also concern the old commands that were applied since the first phase.
+ * The state keeps the level of that phase. If the previous release has run it, its members may still take part.
+ */
 export function finishMigration({ migration, ...state }: ClusterState, stamp: MigrationStamp): Migrated {
   const old = { ...state, featureLevel: defined(migration, "a migration has begun").fromLevel };
-  const command = raiseCommand(stamp);
-  const { state: raised, events, error } = apply(migrateState(old, command), command);
-  if (error !== undefined) throw error;
-  return { state: defined(raised, "no command removes the state"), events };
+  return raiseTo(state.featureLevel, old, stamp);
 }
 
 /** Returns the state from which a recovery continues. Its one member need not agree with anybody. */
 export function migratedForRecovery(state: ClusterState, stamp: MigrationStamp): ClusterState {
   if (state.migration !== undefined) return finishMigration(state, stamp).state;
-  return state.featureLevel < OLDEST_LEVEL ? migrateState(state, raiseCommand(stamp)) : state;
+  return state.featureLevel < OLDEST_LEVEL ? raiseTo(OLDEST_LEVEL, state, stamp).state : state;
 }
 
-function raiseCommand(stamp: MigrationStamp): Command {
-  return { ...stamp, by: "offline", change: { kind: "raise-feature-level", level: FEATURE_LEVEL } };
+function raiseTo(level: number, old: ClusterState, stamp: MigrationStamp): Migrated {
+  const command = raiseCommand(level, stamp);
+  const { state, events, error } = apply(migrateState(old, command), command);
+  if (error !== undefined) throw error;
+  return { state: defined(state, "no command removes the state"), events };
+}
+
+function raiseCommand(level: number, stamp: MigrationStamp): Command {
+  return { ...stamp, by: "offline", change: { kind: "raise-feature-level", level } };
 }

@@ -1,14 +1,12 @@
 /**
- * Turns the cluster state of any release into today's (`roadmap/0029-migration.md`). When a release stops
- * working side by side with a feature level, what `raise-feature-level` did at that level becomes one more
- * step here.
+ * Turns the cluster state of any release into today's (`roadmap/0029-migration.md`). What a feature level does
+ * to the spec is no step: it stays in `raiseFeatureLevel`, which runs after the log's unapplied commands.
  */
+import { assert } from "../base/assert.ts";
 import { hashJson } from "../base/json-hash.ts";
 import { archiveCommandOf } from "../cluster/backup/apply-stanza.ts";
 import { withJobRecord } from "../cluster/backup/record-jobs.ts";
 import type { Command } from "../cluster/command.ts";
-import { OLDEST_LEVEL } from "../cluster/feature-level.ts";
-import { hasPoolers } from "../cluster/pooler/pooler-access.ts";
 import { declaredDrops, isOneTimeDrop } from "../cluster/roles/drop-targets.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import { withoutOrphans } from "./orphaned-operations.ts";
@@ -25,21 +23,23 @@ interface MigrationStep {
 
 const STEPS: readonly MigrationStep[] = [
   { level: 7, migrate: withInheritedArchive },
-  { level: 7, migrate: withPoolersLeftWithoutReset },
   { level: 7, migrate: withDropsDisabled },
   { level: 10, migrate: withoutOrphans },
+  { level: 11, migrate: withPoolersReset },
 ];
 
 /**
- * Returns the state at the oldest feature level that this release runs.
+ * Returns the state after the steps above its feature level. The level itself is left as it is.
  * @param command gives the time and the author of whatever the steps record.
  */
 export function migrateState(state: ClusterState, command: Command): ClusterState {
   const steps = STEPS.filter(({ level }) => state.featureLevel < level);
-  return steps.reduce<ClusterState>((migrated, { migrate }) => migrate(migrated, command), {
-    ...state,
-    featureLevel: Math.max(state.featureLevel, OLDEST_LEVEL),
-  });
+  const migrated = steps.reduce((before, { migrate }) => migrate(before, command), state);
+  assert(
+    migrated.generation === state.generation && migrated.spec === state.spec,
+    "no step changes the spec, because that would discard an acknowledged change in the log's tail",
+  );
+  return migrated;
 }
 
 /**
@@ -53,14 +53,6 @@ function withInheritedArchive(state: ClusterState): ClusterState {
 }
 
 /**
- * Records that the poolers of 0.4.0 have no reset between transactions. Like the previous release, this build
- * then keeps the reset off until feature level 11.
- */
-function withPoolersLeftWithoutReset(state: ClusterState): ClusterState {
-  return hasPoolers(state) ? { ...state, pooledWithoutReset: true } : state;
-}
-
-/**
  * Disables the declared drops that destroy data. Releases before 0.5.0 have carried them out without recording
  * their targets, so the primary would take a later database of the same name as the target, and drop it.
  */
@@ -68,4 +60,12 @@ function withDropsDisabled(state: ClusterState): ClusterState {
   const drops = declaredDrops(state.spec.declared).filter(isOneTimeDrop);
   if (drops.length === 0) return state;
   return { ...state, dropTargets: Object.fromEntries(drops.map(({ key }) => [key, null])) };
+}
+
+/** Removes the mark with which poolers that began on 0.4.0 have kept the reset between transactions off by default. */
+function withPoolersReset({
+  pooledWithoutReset: _,
+  ...state
+}: ClusterState & { readonly pooledWithoutReset?: true }): ClusterState {
+  return state;
 }

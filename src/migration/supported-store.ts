@@ -12,6 +12,7 @@ const RELEASES: Readonly<Record<number, string>> = {
   7: "0.5.0",
   8: "0.6.0",
   9: "0.7.0",
+  10: "0.8.0",
 };
 
 export function releaseOf(level: number): string {

@@ -3,7 +3,7 @@
  * cluster, and the purpose of the connection.
  */
 import type { ClusterId, LogIndex, MemberId } from "../base/ids.ts";
-import { FEATURE_LEVEL, OLDER_RELEASE_REMEDY, OLDEST_LEVEL } from "../cluster/feature-level.ts";
+import { FEATURE_LEVEL, OLDER_RELEASE_REMEDY } from "../cluster/feature-level.ts";
 
 /** Must be raised if members with the older protocol could misunderstand the newer one. */
 export const PROTOCOL_VERSION = 1;
@@ -24,7 +24,7 @@ export interface Hello {
    */
   readonly recoveryEpoch: number;
   readonly purpose: ConnectionPurpose;
-  /** The highest feature level that the sender's release supports. The previous release does not send it. */
+  /** The highest feature level that the sender's release supports. It is 0 for an older release that sends none. */
   readonly featureLevel: number;
   /** A random id of the sender's process, which is new at each start. Absent if no member is running there. */
   readonly life?: string;
@@ -35,8 +35,6 @@ export interface Hello {
    * to report this.
    */
   readonly isErased?: true;
-  /** Without this flag, the previous release sends its whole status again instead of that status's age. */
-  readonly takesAges?: true;
 }
 
 export function helloOf(
@@ -50,7 +48,6 @@ export function helloOf(
     recoveryEpoch,
     purpose,
     featureLevel: FEATURE_LEVEL,
-    takesAges: true,
   };
 }
 
@@ -68,7 +65,7 @@ export function parseHello(value: unknown): Hello | null {
     memberId: memberId as MemberId,
     recoveryEpoch,
     purpose,
-    featureLevel: typeof featureLevel === "number" ? featureLevel : OLDEST_LEVEL,
+    featureLevel: typeof featureLevel === "number" ? featureLevel : 0,
     ...(typeof life === "string" ? { life } : {}),
     ...(typeof logIndex === "number" ? { logIndex: logIndex as LogIndex } : {}),
     ...(isErased === true ? { isErased } : {}),

@@ -3,10 +3,5 @@
  * affects nothing else.
  */
 export class MalformedError extends Error {
-  override readonly name: string = "MalformedError";
-}
-
-/** The data comes from a release before the previous one. */
-export class OlderReleaseError extends MalformedError {
-  override readonly name = "OlderReleaseError";
+  override readonly name = "MalformedError";
 }

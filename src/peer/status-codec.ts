@@ -6,8 +6,7 @@ import { type LogIndex, type MemberId, parseMemberId } from "../base/ids.ts";
 import type { StateHash } from "../cluster/consensus.ts";
 import { OLDEST_LEVEL } from "../cluster/feature-level.ts";
 import type { FencingState, MemberStatus, PostgresStatus } from "../cluster/observation.ts";
-import { OLDER_MEMBER_REFUSAL } from "./hello.ts";
-import { MalformedError, OlderReleaseError } from "./malformed.ts";
+import { MalformedError } from "./malformed.ts";
 
 /**
  * Measurements of a member's host, and the hash of its applied state. The member sends them with each status.
@@ -85,7 +84,6 @@ const POSTGRES_KINDS: ReadonlySet<string> = new Set<PostgresStatus["kind"]>([
 /** @throws {MalformedError} if `value` is not a status of the member `from`. */
 export function parseAgedStatus(value: unknown, from: MemberId): AgedStatus {
   const { status, ageMs, host } = requireObject(value, "a status");
-  if (isOfOlderRelease(status)) throw new OlderReleaseError(OLDER_MEMBER_REFUSAL);
   const parsed = parseStatus(status);
   if (parsed.memberId !== from) throw new MalformedError(`a status of ${parsed.memberId}, sent by ${from}`);
   return {

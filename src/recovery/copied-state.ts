@@ -54,7 +54,6 @@ const INHERITED_STATE: Inheritance<ClusterState> = {
   following: false,
   // These fields are about the original's hosts, storage and past.
   featureLevel: false,
-  pooledWithoutReset: false,
   migration: false,
   isDrill: false,
   ownStorage: false,

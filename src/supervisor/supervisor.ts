@@ -52,12 +52,11 @@ import { LeaseManager } from "./safety/lease-manager.ts";
 import { PromotionRecord } from "./safety/promotion-record.ts";
 import { type DiskThreadKind, HANDLERS, type HandlerComponents, type Handlers } from "./socket/handlers.ts";
 import { MESSAGES } from "./socket/messages.ts";
-import {
-  ABILITY_FLAGS,
-  type SuccessResponse,
-  type SupervisorReport,
-  type SupervisorRequest,
-  type SupervisorResponse,
+import type {
+  SuccessResponse,
+  SupervisorReport,
+  SupervisorRequest,
+  SupervisorResponse,
 } from "./socket/protocol.ts";
 import { RequestRefused, refuseIf, refuseSuperseded, unavailable } from "./socket/refused.ts";
 import { startCommand } from "./start-command.ts";
@@ -643,7 +642,6 @@ export class Supervisor {
       ...this.#restarter.report,
       ...(this.#replayStops.isWaiting ? { awaitsMoment: true } : {}),
       supervisor: { pid: process.pid, release, binDirectory, startedWith },
-      ...ABILITY_FLAGS,
       ...(headway === null ? {} : { headway }),
       ...(this.#configuration.hasRuleSinceStart ? { hasRule: true } : {}),
       isClosed: this.#configuration.isClosed,

@@ -1,7 +1,7 @@
 /** "Stop and migrate" of docs/upgrade-notes.md, with the Debian package, for an asynchronous cluster under a writer. */
 import { expect } from "bun:test";
 import { makeReleasedPackage } from "../support/hosts/debian-packages.ts";
-import { RELEASE_0_7_0 } from "../support/releases/releases.ts";
+import { RELEASE_0_8_0 } from "../support/releases/releases.ts";
 import { formCluster, startApplication } from "./runner/former-servers.ts";
 import { expectSound, runsPostgres, threeOf } from "./runner/looks.ts";
 import { describeManual } from "./runner/manual-hosts.ts";
@@ -10,9 +10,9 @@ import { Page, succeed } from "./runner/page.ts";
 const page = new Page("docs/upgrade-notes.md");
 
 describeManual(import.meta.path, {}, (part) => {
-  part(`an asynchronous cluster of ${RELEASE_0_7_0.version} refuses the new package`, async (story) => {
+  part(`an asynchronous cluster of ${RELEASE_0_8_0.version} refuses the new package`, async (story) => {
     const { m1 } = threeOf(story);
-    const released = makeReleasedPackage(story.directory, RELEASE_0_7_0);
+    const released = makeReleasedPackage(story.directory, RELEASE_0_8_0);
     await story.boot();
     for (const host of story.hosts) {
       const fill = { m1: host.name, "10.0.0.1": host.address };
@@ -27,7 +27,7 @@ describeManual(import.meta.path, {}, (part) => {
 
     const refused = await m1.run("dpkg", "--install", m1.receive((await story.package).file));
     expect(refused).toMatchObject({ exitCode: 1, stderr: expect.stringContaining("upgrade migrate") });
-    expect(await m1.succeed("guacamole", "version")).toContain(RELEASE_0_7_0.version);
+    expect(await m1.succeed("guacamole", "version")).toContain(RELEASE_0_8_0.version);
     expect(await expectSound(story)).toBe(m1);
   });
 

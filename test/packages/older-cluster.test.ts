@@ -1,5 +1,5 @@
 /**
- * The packages refuse to replace the program of a running cluster from before 0.8.0. The real dpkg and rpm run their scripts beside the real
+ * The packages refuse to replace the program of a running cluster from before 0.9.0. The real dpkg and rpm run their scripts beside the real
  * binaries of earlier releases, on a private copy of this machine's directories that has no systemd.
  */
 import { afterAll, describe, expect, test } from "bun:test";
@@ -15,7 +15,7 @@ import {
   chosenReleases,
   FIRST_RELEASE,
   LAST_RELEASE,
-  RELEASE_0_7_0,
+  RELEASE_0_8_0,
   RELEASES,
   type Release,
   whyNoHistory,
@@ -141,14 +141,14 @@ describe.skipIf(refusal !== null)(
         : ["running: accepted", "member stopped: accepted", "all stopped: accepted"]),
     ];
 
-    test.each([...new Set([...chosenReleases(RELEASES, RELEASE_0_7_0), LAST_RELEASE])])(
+    test.each([...new Set([...chosenReleases(RELEASES, RELEASE_0_8_0), LAST_RELEASE])])(
       "by dpkg, beside release $version, is refused only while an older cluster runs",
       async (release) => expect(await verdicts("deb", release, MAIN_FILE)).toEqual(expected(release)),
     );
 
     test("by rpm does the same, for a further cluster of the host too", async () => {
       const config = "/etc/guacamole/clusters/billing.toml";
-      expect(await verdicts("rpm", RELEASE_0_7_0, config)).toEqual(expected(RELEASE_0_7_0));
+      expect(await verdicts("rpm", RELEASE_0_8_0, config)).toEqual(expected(RELEASE_0_8_0));
     });
   },
 );

@@ -53,19 +53,20 @@ async function record(): Promise<void> {
   });
 }
 
-/** Release 0.4.0 leaves some notes of programs that have ended, which mean nothing. */
-function withoutPrograms(meaning: object): object {
+/** No member of the previous release reads these fields of its supervisor. */
+const UNREAD =
+  /\b(?:clonesFromBackups|knowsSites|knowsWalDisk|tellsHeadway|hearsLooks|canTrim|usesPush|host\.isGuarded)\b/;
+
+/** Release 0.4.0 also leaves some notes of programs that have ended, which mean nothing. */
+function withoutUnread(meaning: object): object {
   return JSON.parse(JSON.stringify(meaning), (name, value) =>
-    name.endsWith("-program.json") ? undefined : value,
+    name.endsWith("-program.json") || UNREAD.test(name) ? undefined : value,
   );
 }
 
 /** Whether these are there depends on the moment of the answer. */
 const FLEETING =
   /\.(?:work|progress|running|pools|pendingMs|lastSyncMs|segmentLsn)\b|^event\.(?:progress|sent-all)/;
-
-/** No member reads this field of the previous release. */
-const UNREAD = "look.lastExit.logTail";
 
 /** Of the answers to each kind of request, of the look that all of them have, of each kind of event, and of each record file. */
 function fieldsIn({ exchanges, events, scenes }: Recording): ReadonlySet<string> {
@@ -87,9 +88,7 @@ function fieldsIn({ exchanges, events, scenes }: Recording): ReadonlySet<string>
       fieldsOf(JSON.parse(text ?? ""), path.startsWith("backups/") ? "a backup's note" : basename(path)),
     );
   return new Set(
-    [...ofAnswers, ...ofEvents, ...ofRecords].filter(
-      (field) => !FLEETING.test(field) && !field.startsWith(UNREAD),
-    ),
+    [...ofAnswers, ...ofEvents, ...ofRecords].filter((field) => !FLEETING.test(field) && !UNREAD.test(field)),
   );
 }
 
@@ -104,7 +103,7 @@ describe.skipIf(refusal !== null).each(chosenReleases(releasesFrom(RELEASE_0_4_0
       for (const [number, { name, meaning }] of scenes.entries())
         expect({ name, meaning: meanings[number] }).toMatchObject({
           name,
-          meaning: withoutPrograms(meaning),
+          meaning: withoutUnread(meaning),
         });
     });
 

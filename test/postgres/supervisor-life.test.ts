@@ -190,11 +190,6 @@ describe.each(majors.map((installation) => [installation.major, installation] as
       expect((await asBefore({ kind: "list-forks" })).ok).toBe(true);
     });
 
-    test("the supervisor lists its kinds of message only when asked", async () => {
-      expect((await m1.answer({ kind: "look", wantsKinds: true })).understands).toContain("hang-up");
-      expect(await m1.answer({ kind: "look" })).not.toHaveProperty("understands");
-    });
-
     test("ALTER SYSTEM does not override guacamole's parameters, and the base file gets only the guard", async () => {
       m2.sql("ALTER SYSTEM SET primary_conninfo = 'host=elsewhere'");
       m2.sql("ALTER SYSTEM SET work_mem = '5MB'");

@@ -115,8 +115,6 @@ async function addWalDisks(world: World): Promise<void> {
 /** The clients of poolers are to notice no planned change. A second site makes its own choice. */
 async function chooseMode(world: World): Promise<void> {
   await insist(world, ["pooler", "set", "--mode", "transaction", "--no-wait"]);
-  // The sites may begin with the previous release, whose default is transaction pooling.
-  if (world.shape["second-site"] === "yes") world.expectedWarnings.add("pooler-mode-unchosen");
 }
 
 function settingsOf(shape: Shape): readonly (readonly [string, string])[] {

@@ -20,7 +20,7 @@ const USAGE = `usage: make soak ARGS="OPTION…"
   --rounds N       for each cluster (default: 12)
   --focus A,B      one of these actions is in each round
   --script FILE    play this script instead; '-' is standard input
-  --release 0.8.0  test that release instead of this build
+  --release 0.9.0  test that release instead of this build
   --keep-going     go on with the next cluster after a failure
   --print          print the script of the seed, and play nothing
   --quiet          print results only

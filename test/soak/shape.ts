@@ -1,5 +1,5 @@
 /** The kinds of clusters that are drawn. */
-import { RELEASE_0_8_0, type Release } from "../support/releases/releases.ts";
+import { RELEASE_0_9_0, type Release } from "../support/releases/releases.ts";
 import type { SeededRandom } from "../support/seeded-random.ts";
 import { DATA_SHAPES, withPossibleData } from "./data-shape.ts";
 import type { Chosen } from "./subject.ts";
@@ -11,7 +11,7 @@ export const LAYOUTS = {
   durability: ["quorum", "quorum", "degrade", "async"],
   members: ["three", "three", "four", "two-and-witness"],
   /** `from-…`: formed by that release; the first round replaces it. */
-  origin: ["init", "init", "adopted", "from-0.8.0"],
+  origin: ["init", "init", "adopted", "from-0.9.0"],
   /** `yes`: into a directory, with backups of `pg_basebackup`. */
   archive: ["yes", "yes", "yes", "pgbackrest", "pgbackrest", "no"],
   logical: ["yes", "yes", "no"],
@@ -51,7 +51,7 @@ const ALL_FEATURES = {
 const ALL_FEATURES_PERCENT = 45;
 
 /** The releases that the soak can play. */
-export const FORMER_RELEASES: readonly Release[] = [RELEASE_0_8_0];
+export const FORMER_RELEASES: readonly Release[] = [RELEASE_0_9_0];
 
 /** The release that forms such a cluster. Null: this build does. */
 export function formerRelease({ origin }: Pick<Shape, "origin">): Release | null {

@@ -13,6 +13,7 @@ export const EMPTY_REPORT: SupervisorReport = {
   dataDirectory: { kind: "absent" },
   postmaster: null,
   hasStandbySignal: false,
+  cancelHold: { isLoaded: false },
   stampMs: 0,
   lease: null,
   disks: [],

@@ -39,16 +39,10 @@ export function describeUnheldCancels(snapshot: ClusterSnapshot): Warning[] {
   const warnings = state.members.flatMap(({ id, name: member }): Warning[] => {
     const status = statusIfReachable(snapshot, id);
     if (!isServerRunning(status)) return [];
-    const { cancelHold, supervisor, release } = status;
-    const restart = `'guacamole member restart ${member}'`;
-    if (cancelHold?.problem !== undefined) {
-      const text = textOf(member, `which could not be loaded (${cancelHold.problem})`);
-      const hint = `Fix the cause, check it with 'guacamole doctor' on that host, and run ${restart}. 'guacamole topology set --hold-cancels no' accepts the risk on all members.`;
-      return [{ code, member, text, hint }];
-    }
-    if (cancelHold !== undefined || supervisor === undefined || supervisor.release === release) return [];
-    const text = textOf(member, `because its supervisor still runs release ${supervisor.release}`);
-    const hint = `'guacamole upgrade show' says what keeps that supervisor. Once it is replaced, run ${restart}.`;
+    const problem = status.cancelHold?.problem;
+    if (problem === undefined) return [];
+    const text = textOf(member, `which could not be loaded (${problem})`);
+    const hint = `Fix the cause, check it with 'guacamole doctor' on that host, and run 'guacamole member restart ${member}'. 'guacamole topology set --hold-cancels no' accepts the risk on all members.`;
     return [{ code, member, text, hint }];
   });
   const reporters = namesWithPendingHold(snapshot);

@@ -173,7 +173,7 @@ function lossToAccept(
       `${memberName(state, wantedId)} cannot be promoted, or would lose more than ${memberName(state, offer.memberId)}. Nothing was changed.`,
       "Check 'guacamole explain', and accept the loss that it shows.",
     );
-  const consent = { ...shown, ...(state.featureLevel >= 11 && { warnedOf: warningsOf(offer) }) };
+  const consent = { ...shown, warnedOf: warningsOf(offer) };
   if (wantedId === shown.memberId) return consent;
   if (comparePositions(position, shown.position) < 0)
     throw conflict(

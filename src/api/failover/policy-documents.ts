@@ -202,7 +202,7 @@ export const memberSlots = t.Boolean({
 
 export const holdCancels = t.Boolean({
   description:
-    "A cancel request, such as a driver's query timeout, does not end a commit's wait for a standby. False: such a commit reports success, and a failover can lose it. A change needs a restart. Absent: true, from feature level 11 on",
+    "A cancel request, such as a driver's query timeout, does not end a commit's wait for a standby. False: such a commit reports success, and a failover can lose it. A change needs a restart. Absent: true",
 });
 
 export const warmStandbys = t.Boolean({

@@ -17,8 +17,7 @@ export async function readSuperuserGaps(
   const found = await askPrimary(ports, snapshot, OBJECT_NAMES, { database: null });
   if (!found.ok) return [uncheckedGap(found.error)];
   // The logins of a rotated superuser start their sessions as that superuser.
-  const names = found.value.superuser?.flatMap((role) => namesOfRole(state.spec.declared, role));
-  if (names === undefined) return [uncheckedGap("the primary's member runs the previous release")];
+  const names = (found.value.superuser ?? []).flatMap((role) => namesOfRole(state.spec.declared, role));
   const superusers = await askPoolerAdmission(ports, snapshot, { names });
   return superusers.ok ? remoteSuperuserGaps(state, superusers.value) : [uncheckedGap(superusers.error)];
 }

@@ -8,7 +8,6 @@ import { FORESEE_OUTSIDERS, OPEN_DATABASES } from "../../cluster/roles/calls.ts"
 import type { ObservedCatalog } from "../../cluster/roles/catalog.ts";
 import type { OpenDatabase } from "../../cluster/roles/database-access.ts";
 import { type DeclaredChanges, databaseSpecOf, PUBLIC_ROLE } from "../../cluster/roles/declared.ts";
-import { CLOSED_DATABASES_LEVEL } from "../../cluster/roles/implied-connect.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { foreseeOutsiders } from "../../decision/roles/foresee-outsiders.ts";
 import { askPrimary } from "../http/ask-primary.ts";
@@ -33,7 +32,7 @@ export async function outsiderNotices(
   const mayCreate = Object.values(changes?.databases ?? {}).some(
     (spec) => spec !== null && spec.isAbsent !== true,
   );
-  if (changes === null || !mayCreate || snapshot.state.featureLevel < CLOSED_DATABASES_LEVEL) return [];
+  if (changes === null || !mayCreate) return [];
   const { initialization, spec } = snapshot.state;
   const answer =
     initialization === null

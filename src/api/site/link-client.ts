@@ -13,7 +13,7 @@ import {
   type SiteRequest,
   withoutAnswerFields,
 } from "../../cluster/site/exchange.ts";
-import type { Link, OtherSite } from "../../cluster/site/link.ts";
+import type { Link } from "../../cluster/site/link.ts";
 import { isOlderSiteLevel, OLDER_SITE_CLAUSE } from "../../cluster/site/older-site.ts";
 import type {
   HandoverRequirements,
@@ -29,7 +29,6 @@ import { SiteAnswerSchema } from "./link-documents.ts";
 
 const ANSWER_BYTES_MAX = 2 * SPEC_BYTES_MAX;
 const REMOTE_TEXT_LENGTH_MAX = 1_000;
-const VERSION_MS_MAX = 3_000;
 
 /** A request to the other site. */
 export interface SiteCall {
@@ -115,33 +114,7 @@ export async function exchangeWith(
 }
 
 /**
- * Checks whether a site that is about to be linked is too old. The previous release states no feature level
- * before the link exists, so the version in the site's OpenAPI document is read instead. A site that passes
- * although it is too old is refused at its first exchange.
- *
- * @param address the API of one of the site's members.
- */
-export async function isOlderNewSite(
-  route: Route,
-  address: string,
-  { site, featureLevel }: { readonly site: OtherSite; readonly featureLevel?: number },
-): Promise<boolean> {
-  if (featureLevel !== undefined) return isOlderSiteLevel(featureLevel);
-  if (site.sharesPassword !== true) return true;
-  const answer = await http({
-    url: `https://${address}/openapi.json`,
-    route,
-    deadlineMs: VERSION_MS_MAX,
-    tls: tlsForAnyMember(site.trustedPem),
-    reads: ANSWER_BYTES_MAX,
-  });
-  if (!answer.ok) return false;
-  const version = parseJsonObject<{ info?: { version?: unknown } }>(answer.value.text)?.info?.version;
-  return typeof version === "string" && Bun.semver.satisfies(version, "<0.8.0");
-}
-
-/**
- * Returns the body without the top-level fields that the previous release has refused as unknown. Null if the
+ * Returns the body without the top-level fields that an older release has refused as unknown. Null if the
  * refusal names no such field.
  */
 function withoutUnknownFields(body: object, problem: unknown): object | null {

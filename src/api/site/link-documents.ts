@@ -150,7 +150,7 @@ const testFiles = t.Object({ ids: t.Array(identifier, { maxItems: 200 }), nonce:
 const freeText = t.String({ maxLength: 8_000 });
 const flag = t.Optional(t.Boolean());
 const searchResultFields = {
-  sought: t.Optional(t.Object({ hasFile: flag, usesPush: flag, isEncrypted: flag })),
+  sought: t.Optional(t.Object({ hasFile: flag, isEncrypted: flag })),
   whyNotSought: t.Optional(freeText),
 };
 const limits = t.Record(t.String(), count, { maxProperties: 20 });

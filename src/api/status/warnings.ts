@@ -300,7 +300,7 @@ function describeDeclaredDrift(snapshot: ClusterSnapshot): Warning[] {
   ];
 }
 
-/** Names the objects in a short sentence. A primary of the previous release reports no names. */
+/** Names the objects in a short sentence. */
 function describeDifferingObjects(differing: DeclaredObjectsStatus["differing"]): string {
   if (differing === undefined) return "Some roles or databases differ from the spec.";
   const { first, unnamed } = differing;

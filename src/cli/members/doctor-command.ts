@@ -97,7 +97,7 @@ async function checkPasswords(client: Client) {
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
     const text = `The passwords of the managed roles could not be checked: ${error.message}`;
-    const note = "The check needs the scope admin, and a member of release 0.8.0 or later.";
+    const note = "The check needs the scope admin.";
     return [{ code: "passwords-unchecked", text, command: "guacamole doctor", note }];
   }
   return roles.map((role) => ({

@@ -56,17 +56,6 @@ const maxPerClusterQuery = (series: string, from = TRUSTED_TARGETS): string =>
 const maxPerMemberQuery = (series: string): string =>
   `max by (cluster_id, member) (${reportedBy(TRUSTED_TARGETS, withMemberName(series))})`;
 
-/**
- * Returns the PromQL for the reports of the warnings whose code matches. A member of 0.8.0 names no member, so
- * its report is left out once another target has the warning only with names. Otherwise a rolling upgrade
- * would double the alert.
- */
-function warningReportsQuery(matcher: string): string {
-  const named = `${REPORTED_WARNINGS}{${matcher},member!=""}`;
-  const unnamed = `${REPORTED_WARNINGS}{${matcher},member=""}`;
-  return `${named} or ${unnamed} unless on (cluster_id, code) (${named} unless on (job, instance, code) ${unnamed})`;
-}
-
 /** Adds the user's labels to a condition that has one series for each cluster or member. */
 const withLabels = (condition: string, keptLabel = ""): string =>
   `(${condition}) * ${SAME_MEMBER} group_right (${keptLabel}) ${ALERT_LABELS}`;
@@ -156,7 +145,7 @@ export function alertRules(ruleOptions: RuleOptions): readonly AlertRule[] {
     // A full disk counts as low too, so that the alert does not resolve when the disk gets fuller.
     const matcher = code === "disk-low" ? 'code=~"disk-low|disk-full"' : `code="${code}"`;
     const condition = conditions[code] ?? {
-      expr: withLabels(`max by (cluster_id, member) (${warningReportsQuery(matcher)})`),
+      expr: withLabels(`max by (cluster_id, member) (${REPORTED_WARNINGS}{${matcher}})`),
       for: PENDING_DURATIONS[description.severity],
     };
     return {

@@ -126,13 +126,6 @@ Examples:
             });
       const result = options.wait ? await awaitRevocation(ports, client, name) : revoked;
       printResult(ports, options.output, result, renderCertificates);
-      const missed = result.certificates.find((each) => each.revoked === null && each.role !== name);
-      if (serial === undefined && missed !== undefined)
-        throw new CliError(
-          EXIT.failed,
-          `The login ${withoutControls(missed.role)} still has a valid certificate.`,
-          "Until the guacamole upgrade is finished, each login needs its own 'guacamole role certificate revoke LOGIN --all'.",
-        );
     });
 }
 

@@ -41,11 +41,6 @@ export interface HostFacts {
   /** The methods by which PostgreSQL could be started on this host without guacamole. */
   readonly former: FormerStartMethods;
   /**
-   * True if an adoption has already installed the settings that make a start without guacamole fail
-   * (`start-guard.ts`). Only members of the previous release read it.
-   */
-  readonly isGuarded: boolean;
-  /**
    * Which of the programs, extensions and directories that the primary's data needs are present on this host.
    */
   readonly equipment: HostPrerequisites;

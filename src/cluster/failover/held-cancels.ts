@@ -18,16 +18,13 @@ export function withProof(hold: CancelHoldStatus, wasProven: boolean, isWritable
   return hold.isLoaded && (wasProven || isWritable) ? { ...hold, isProven: true } : hold;
 }
 
-export function wantsCancelsHeld({
-  spec,
-  featureLevel,
-}: Pick<ClusterState, "spec" | "featureLevel">): boolean {
-  return featureLevel >= 11 && spec.replication?.holdCancels !== false;
+export function wantsCancelsHeld({ spec }: Pick<ClusterState, "spec">): boolean {
+  return spec.replication?.holdCancels !== false;
 }
 
 /** Checks whether a restart would load or remove the module. It would not load one that has failed to load. */
 export function isHoldPendingRestart(
-  state: Pick<ClusterState, "spec" | "featureLevel">,
+  state: Pick<ClusterState, "spec">,
   { isLoaded, problem }: CancelHoldStatus,
 ): boolean {
   return wantsCancelsHeld(state) !== isLoaded && problem === undefined;

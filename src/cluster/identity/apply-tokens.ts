@@ -49,7 +49,7 @@ export function revokeToken(
   if (token === undefined) return refuse(state, "token-unknown");
   const revoked = { ...state, tokens: state.tokens.filter(({ id }) => id !== token.id) };
   return accept(
-    token.scope === "admin" && state.featureLevel >= 11 ? withoutUnusedTokens(revoked) : revoked,
+    token.scope === "admin" ? withoutUnusedTokens(revoked) : revoked,
     event(command, "token.revoked", {
       token: token.id,
       scope: token.scope,

@@ -10,7 +10,7 @@ export interface PodStatus {
   readonly troubles?: readonly KubernetesProblem[];
   /**
    * True while the primary's Service may send writers to this pod. A former primary then still has to
-   * disconnect its clients. The previous release neither sends nor reads the field.
+   * disconnect its clients.
    */
   readonly mayGetWriters?: true;
 }

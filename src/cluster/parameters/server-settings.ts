@@ -27,8 +27,8 @@ export interface ServerSetting {
   readonly sourceFile: string | null;
   readonly pendingRestart: boolean;
   /**
-   * For a standby limit, such as `max_connections`, the value in the configuration files. It is null for other
-   * parameters, and absent from a member of the previous release.
+   * For a standby limit, such as `max_connections`, the value in the configuration files. Other parameters
+   * have none.
    */
   readonly wanted?: number | null;
   /** For `max_prepared_transactions`, the number of prepared transactions. It is null for other parameters. */

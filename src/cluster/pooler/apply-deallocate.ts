@@ -21,7 +21,7 @@ export function failedDeallocates({ unconfirmed = [] }: ClusterState): readonly 
 }
 
 /**
- * Records a failure, or extends the role's record. Only members of the previous release ask to move the role
+ * Records a failure, or extends the role's record. Only commands of earlier releases ask to move the role
  * to session pooling, which happens unless somebody has chosen its mode meanwhile.
  */
 export function recordFailedDeallocate(

@@ -1,4 +1,4 @@
-/** What feature level 11 does to the poolers' settings (`roadmap/0023-pooler.md`). */
+/** What the migration of a cluster below feature level 11 does to the spec (`roadmap/0023-pooler.md`). */
 import { type ApplyResult, accept } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { changeSpec } from "../failover/apply-policy.ts";
@@ -7,13 +7,10 @@ import { hasPoolers } from "./pooler-access.ts";
 import { isModeChosen, poolerOf, withChosenMode } from "./pooler-spec.ts";
 
 /**
- * Stores the pool mode in the spec, and leaves the reset off only where the spec says so. Running poolers keep
- * their mode, because they may have more clients than session pooling can serve.
+ * Stores the pool mode in the spec. Running poolers keep their mode, because they may have more clients than
+ * session pooling can serve.
  */
-export function storePoolMode(
-  { pooledWithoutReset: _, ...state }: ClusterState,
-  command: Command,
-): ApplyResult {
+export function storePoolMode(state: ClusterState, command: Command): ApplyResult {
   const present = poolerOf(state.spec);
   const pooler = isModeChosen(present) || hasPoolers(state) ? present : withChosenMode(present, "session");
   if (pooler === state.spec.pooler) return accept(state);

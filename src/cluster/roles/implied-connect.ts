@@ -14,9 +14,6 @@ interface InnerGrant {
   readonly keys: readonly string[];
 }
 
-/** Below this level, `impliedConnect` cannot be stored. So new databases stay open, or a grant would admit nobody. */
-export const CLOSED_DATABASES_LEVEL = 11;
-
 /**
  * Returns the declaration with its field `impliedConnect`.
  * @param before the declaration that it replaces.
@@ -24,7 +21,6 @@ export const CLOSED_DATABASES_LEVEL = 11;
 export function withImpliedConnect(
   before: DatabaseFields | null,
   { impliedConnect: _, ...after }: DatabaseFields,
-  featureLevel: number,
 ): DatabaseFields {
   const formerKeys = new Set(innerGrantsOf(before ?? {}).flatMap(({ keys }) => keys));
   const formerRoles = new Set(before?.impliedConnect);
@@ -34,9 +30,7 @@ export function withImpliedConnect(
       ({ role, keys }) => formerRoles.has(role) || keys.some((key) => !formerKeys.has(key)),
     ),
   );
-  return roles.length === 0 || featureLevel < CLOSED_DATABASES_LEVEL
-    ? after
-    : { ...after, impliedConnect: roles };
+  return roles.length === 0 ? after : { ...after, impliedConnect: roles };
 }
 
 /** Returns the roles whose grants imply `CONNECT` on a database that is created now, where every grant is new. */

@@ -129,7 +129,7 @@ export interface Fence {
   readonly fencedAtWallMs: number;
   /**
    * How far the primary was last seen to have written, so that the limit of a loss outlives the members' memory. Absent
-   * if that is unknown, if no commit was acknowledged under a lease, and below feature level 11.
+   * if that is unknown, if no commit was acknowledged under a lease, and in a fence from before 0.9.0.
    */
   readonly primaryLsn?: Lsn;
 }
@@ -146,7 +146,7 @@ export interface TimelineLineage {
  */
 export interface ResumePermission {
   readonly fromLsn: Lsn;
-  /** The end of that checkpoint's record. Absent below feature level 11, or if the WAL files did not show it. */
+  /** The end of that checkpoint's record. Absent in a record from before 0.9.0, or if the WAL files did not show it. */
   readonly endLsn?: Lsn;
   readonly bootId: string;
   readonly atMs: number;
@@ -184,7 +184,7 @@ export interface AcceptedLoss {
   readonly isRestored?: true;
   /**
    * The members that the operator was shown as having more, or perhaps more (`warningsOf`). Absent for restored data,
-   * and below feature level 11.
+   * and in a record from before 0.9.0.
    */
   readonly warnedOf?: readonly string[];
 }

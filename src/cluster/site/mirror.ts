@@ -35,7 +35,7 @@ export interface Mirror extends MirroredAccess {
 export function mirrorOf(state: ClusterState): Mirror {
   const { spec, requiresTls, powerfulRoles = null, fromFiles } = state;
   const { declared } = spec;
-  // The default rules of a new cluster are spelled out, because a site of 0.8.0 has other ones.
+  // The default rules of a new cluster are spelled out, because a site that began on 0.8.0 or earlier has other ones.
   const access = requiresTls === "everywhere" ? accessInForce(state) : spec.access;
   return {
     roles: mirroredItemsOf(declared?.roles && withoutOneTimeDrops(declared.roles)),
@@ -130,7 +130,7 @@ const withoutOneTimeDrops = memoized((roles: Readonly<Record<string, RoleSpec>>)
   Object.fromEntries(Object.entries(roles).filter(([, { isOnce }]) => isOnce !== true)),
 );
 const withoutRevision = memoized(({ revision: _, ...access }: AccessSpec) => access);
-/** A site of the previous release would export `impliedConnect`, whose privileges reach it in the WAL anyway. */
+/** The mirror leaves out `impliedConnect`, whose privileges reach the other site in the WAL. */
 const withoutSince = memoized(
   ({ since: _, impliedConnect: __, ...item }: Pick<DatabaseSpec, "since" | "impliedConnect">) => item,
 );

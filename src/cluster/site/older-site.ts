@@ -6,6 +6,7 @@
  * and CAs are still committed: without them a promotion there would leave two primaries. Everything else is
  * neither asked nor answered, as if the site were unreachable.
  */
+import { PREVIOUS_RELEASE } from "../../base/previous-release.ts";
 import { OLDER_RELEASE_REMEDY, OLDEST_LEVEL } from "../feature-level.ts";
 
 /** Checks whether a site that has answered with this feature level, or with none, is too old. */
@@ -14,4 +15,4 @@ export function isOlderSiteLevel(featureLevel: number | undefined): boolean {
 }
 
 /** The rest of a sentence whose subject is the site, and the remedy. */
-export const OLDER_SITE_CLAUSE = `has not finished an upgrade to guacamole 0.8.0 or later, and is refused until it has. ${OLDER_RELEASE_REMEDY}`;
+export const OLDER_SITE_CLAUSE = `has not finished an upgrade to guacamole ${PREVIOUS_RELEASE} or later, and is refused until it has. ${OLDER_RELEASE_REMEDY}`;

@@ -69,11 +69,6 @@ export interface StorageTestResult {
    * site's files is.
    */
   readonly hasFile?: boolean;
-  /**
-   * After `write`, true if the file was stored with pgBackRest's `archive-push`. After `seek`, true if the
-   * host can find such files. The previous release reads it.
-   */
-  readonly usesPush?: boolean;
   /** Whether pgBackRest's repositories are encrypted. Absent if no repository was read. */
   readonly isEncrypted?: boolean;
 }

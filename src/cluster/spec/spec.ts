@@ -51,7 +51,7 @@ export interface ClusterSpec {
   readonly backups?: BackupsSpec;
   /** If absent, pending restarts wait for an operator. */
   readonly maintenance?: MaintenanceSpec;
-  /** Absent only below feature level 11, where `UNCHOSEN_POOLER` then applies. */
+  /** Absent only in old versions of the spec, and until a migration has ended, where `UNCHOSEN_POOLER` then applies. */
   readonly pooler?: PoolerSpec;
   /** If absent, `DEFAULT_BREAK_GLASS` applies. */
   readonly breakGlass?: BreakGlassPolicy;

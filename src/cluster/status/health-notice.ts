@@ -17,7 +17,7 @@ export interface HealthEndpoints {
   } | null;
   /** The port without TLS, or null if there is none. */
   readonly plain: { readonly hostname: string; readonly port: number } | null;
-  /** The path of the member's executable. Only a supervisor of the previous release needs it. */
+  /** The path of the member's executable. A supervisor of the previous release requires it, and nobody reads it. */
   readonly program: string;
 }
 

@@ -101,8 +101,6 @@ export interface HealthView {
 
 export type HealthState = WritabilityState & {
   readonly spec: Pick<ClusterSpec, "durability">;
-  /** Only a supervisor of the previous release reads this. */
-  readonly featureLevel: number;
 };
 
 export type HealthCheck = (
@@ -124,10 +122,9 @@ const UNKNOWN_LAG_VERDICT = no("the lag is unknown, because neither WAL nor the 
 
 /** The part of the cluster state that the answers depend on. */
 export function healthStateOf(state: ClusterState): HealthState {
-  const { reign, featureLevel, removed, spec } = state;
+  const { reign, removed, spec } = state;
   return {
     reign,
-    featureLevel,
     members: state.members,
     ...(removed === undefined ? {} : { removed }),
     spec: { durability: spec.durability },

@@ -71,7 +71,7 @@ export interface ReceiverProblem {
   readonly needsRestart: boolean;
   /**
    * Set if the upstream has refused the receiver for lack of a WAL file since the test connection. `error`
-   * alone may be old, or from another upstream. The previous release omits it.
+   * alone may be old, or from another upstream.
    */
   readonly isRefusedWal?: true;
 }

@@ -5,12 +5,12 @@ import type { ClusterView } from "../cluster-view.ts";
 
 /** Returns the field for the successor's appointment, or no field unless the module was seen. */
 export function cancelHoldField(
-  { state, observations, primariesSeen = [] }: ClusterView,
+  { observations, primariesSeen = [] }: ClusterView,
   { epoch, primaryId }: EpochState,
 ): Pick<FailoverRecord, "hadCancelHold"> {
   const last = observations.get(primaryId)?.status;
   // A server that was started since may have a module that the primary lacked.
   const isSameServer = last?.postgres.kind === "primary" || last?.postgres.kind === "stopped";
   const status = primariesSeen.find((each) => each.epoch === epoch)?.status ?? (isSameServer ? last : null);
-  return state.featureLevel >= 11 && status?.cancelHold?.isProven === true ? { hadCancelHold: true } : {};
+  return status?.cancelHold?.isProven === true ? { hadCancelHold: true } : {};
 }

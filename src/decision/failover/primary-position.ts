@@ -5,10 +5,10 @@ import { isLeasedEpoch } from "../safety/quorum.ts";
 
 /** Returns the field with which a fence records the primary's last position, or no field if none is needed or known. */
 export function primaryPositionField(
-  { state, primaryLsn }: ClusterView,
+  { primaryLsn }: ClusterView,
   reign: EpochState,
 ): Pick<Fence, "primaryLsn"> {
-  return state.featureLevel >= 11 && isLeasedEpoch(reign) && primaryLsn !== null ? { primaryLsn } : {};
+  return isLeasedEpoch(reign) && primaryLsn !== null ? { primaryLsn } : {};
 }
 
 /**

@@ -1,4 +1,3 @@
-import { FEATURE_LEVEL } from "../../cluster/feature-level.ts";
 import type { SubscriptionRef } from "../../cluster/replication/paused-subscriptions.ts";
 import type { ObservedCatalog } from "../../cluster/roles/catalog.ts";
 import type { DeclaredSpec } from "../../cluster/roles/declared.ts";
@@ -21,10 +20,9 @@ export function planCatalog(
   observed: ObservedCatalog,
   pausedSubscriptions: readonly SubscriptionRef[] = [],
   slotsBeforeLoss: readonly string[] = [],
-  featureLevel = FEATURE_LEVEL,
 ): CatalogPlan {
   const roles = planRoles(declared, observed);
-  const databases = planDatabases(declared, observed, pausedSubscriptions, slotsBeforeLoss, featureLevel);
+  const databases = planDatabases(declared, observed, pausedSubscriptions, slotsBeforeLoss);
   return {
     steps: [
       ...roles.attributes,

@@ -13,7 +13,6 @@ import type { FormerTls, TlsFacts } from "../../cluster/adopt/tls-facts.ts";
 import type { CustomTlsInUse } from "../../cluster/identity/custom-tls.ts";
 import { mayAccess } from "../../disk/may-access.ts";
 import { queryExistingServer } from "../../postgres/adopt/existing-server.ts";
-import { isGuarded } from "../../postgres/adopt/start-guard.ts";
 import type { Installation } from "../../postgres/versions.ts";
 import { runProgram, SHORT_PROGRAM_MS_MAX } from "../../system/program.ts";
 import type { SupervisorComponents } from "../components.ts";
@@ -69,7 +68,6 @@ export async function readHostFacts(
       paths.dataDirectory,
       directories,
     ),
-    isGuarded: isGuarded(paths),
     lostEnvironment: server.ok ? lostEnvironment(paths.dataDirectory) : [],
     ...(hasWalLink(paths.dataDirectory)
       ? { walDirectory: readlinkSync(join(paths.dataDirectory, "pg_wal")) }

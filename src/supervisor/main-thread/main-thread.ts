@@ -101,7 +101,7 @@ const HANDLERS: {
   "share-health": (mainThread, { place, calmMs }, connectionId) => {
     mainThread.health.reopenSharedPorts(place, connectionId, calmMs);
     mainThread.setIdleInterval(calmMs ?? 0);
-    return { sharedPorts: mainThread.health.sharedPorts, hearsLooks: true };
+    return { sharedPorts: mainThread.health.sharedPorts };
   },
 };
 

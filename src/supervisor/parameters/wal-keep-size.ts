@@ -33,7 +33,6 @@ export async function walSpaceOf(dataDirectory: string): Promise<WalDiskSpace> {
     usedBytes: Number((blocks - bfree) * bsize),
     walBytes: segments.length * segmentBytes,
     isShared: (await stat(directory)).dev === (await stat(dataDirectory)).dev,
-    canTrim: true,
   };
 }
 

@@ -107,7 +107,7 @@ export async function testStorage(
 }
 
 class StorageTest {
-  readonly findings: { hasFile?: boolean; usesPush?: boolean; isEncrypted?: boolean } = {};
+  readonly findings: { hasFile?: boolean; isEncrypted?: boolean } = {};
   readonly #paths: SupervisorComponents["paths"];
   readonly #clock: SupervisorComponents["clock"];
   readonly #request: Request;
@@ -189,7 +189,7 @@ class StorageTest {
         file.path,
       );
     }
-    Object.assign(this.findings, { hasFile: true, usesPush: true });
+    this.findings.hasFile = true;
     if (!isArchive || system === undefined || pgbackrestInCommand(archiveCommand) !== null) return;
     // A hand-written `archive_command` takes `pg1-path` from pgBackRest's configuration file, so this call
     // tests that setting in the same way.
@@ -220,7 +220,7 @@ class StorageTest {
       for (const { key, system } of await this.#readStanzaStates(location))
         for (const name of system === null ? [] : this.#testFileNames)
           contents.push(await this.#fetchTestFile({ ...location, repository: key }, name));
-    return { ...this.findings, hasFile: contents.includes(this.#request.nonce), usesPush: true };
+    return { ...this.findings, hasFile: contents.includes(this.#request.nonce) };
   }
 
   /** Fetches a test file from one repository. Returns null if it is not there. */

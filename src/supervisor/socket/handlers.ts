@@ -51,7 +51,6 @@ import type { LeaseManager } from "../safety/lease-manager.ts";
 import { handleSourceProbe, handleWalComparison } from "../site/ask-about-source.ts";
 import { requireHostSupportsMajor } from "../site/check-major.ts";
 import { testStorage } from "../site/test-storage.ts";
-import { MESSAGES } from "./messages.ts";
 import type { Answer, KindsInLanes, SupervisorRequest } from "./protocol.ts";
 import { RequestRefused, refuseIf, unavailable } from "./refused.ts";
 
@@ -109,10 +108,10 @@ export type Handlers = {
 };
 
 export const HANDLERS = {
-  look: ({ data, postmaster }, { isStarting, wantsKinds }) => {
+  look: ({ data, postmaster }, { isStarting }) => {
     if (isStarting) data.invalidateControl();
     postmaster.adopt();
-    return wantsKinds ? { understands: Object.keys(MESSAGES) } : {};
+    return {};
   },
   // This handler only refreshes what is known about the postmaster. `SupervisorHandover` then decides from
   // the report in the response.

@@ -142,11 +142,6 @@ const REPORT_REQUEST_FIELDS = {
   /** Requests `obstacle` in the report, for a running standby that has reached these positions. */
   standsAt: optional(object({ timeline: timelineId, replayedLsn: lsn, receivedLsn: lsn })),
   /**
-   * Requests `understands` in the answer, which lists all kinds of message that the supervisor supports. Only
-   * a member of the previous release asks for that.
-   */
-  wantsKinds: flag,
-  /**
    * Requests the progress of this kind of work as `headway` in the report. It takes two such requests to
    * detect progress.
    */
@@ -192,7 +187,6 @@ export const MESSAGES = {
   look: message({
     request: REPORT_REQUEST_FIELDS,
     answer: parseUnchecked<{
-      readonly understands?: readonly string[];
       readonly revision?: number;
       readonly isUnchanged?: true;
     }>,
@@ -285,9 +279,8 @@ export const MESSAGES = {
    */
   "share-health": message({
     // If `calmMs` is set, the member's `look` requests serve as its heartbeat, and arrive at that interval.
-    // A member of the previous release relies on that only if the answer has `hearsLooks`.
     request: { place: nullable(healthAddresses), calmMs: optional(duration) },
-    answer: parseUnchecked<{ readonly sharedPorts: readonly number[]; readonly hearsLooks: true }>,
+    answer: parseUnchecked<{ readonly sharedPorts: readonly number[] }>,
     deadlineMs: 5_000,
     lane: "front",
     isOpenToOldMember: true,

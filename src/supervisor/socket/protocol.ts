@@ -235,8 +235,7 @@ export interface SupervisorReport {
    * attempted.
    */
   readonly startProblem?: string;
-  /** Absent from a supervisor of the previous release, which ignores `holdsCancels`. */
-  readonly cancelHold?: CancelHoldStatus;
+  readonly cancelHold: CancelHoldStatus;
   /** Why PostgreSQL rejects the data directory's `postgresql.conf`. Absent if it does not. */
   readonly configProblem?: string;
   /** The parameters that ALTER SYSTEM has set. */
@@ -292,14 +291,6 @@ export interface SupervisorReport {
   /** The state of this host's part in a major upgrade. Absent if the host has no such part. */
   readonly upgrade?: UpgradeReport;
 }
-
-/** A member of the previous release uses these abilities of a supervisor only if its report has their flags. */
-export const ABILITY_FLAGS = {
-  clonesFromBackups: true,
-  knowsSites: true,
-  knowsWalDisk: true,
-  tellsHeadway: true,
-} as const;
 
 /**
  * The fields that change in every report. A `look` request with `since` receives only these fields while the

@@ -1,4 +1,4 @@
-/** An upgrade locks out no client that the previous release has admitted without TLS. */
+/** An upgrade locks out no client that release 0.8.0 has admitted without TLS. */
 import { afterAll, expect } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,15 +10,15 @@ import { APP, through, untilPooled } from "../../support/pooler/pooled-life.ts";
 import { nextPort } from "../../support/ports-in-turn.ts";
 import { InstalledBinary } from "../../support/releases/installed-binary.ts";
 import { releasedBinary } from "../../support/releases/released-binary.ts";
-import { LAST_RELEASE, whyNoHistory } from "../../support/releases/releases.ts";
-import { commandOf, moveMembers } from "../../support/releases/upgrade-steps.ts";
+import { RELEASE_0_8_0, whyNoHistory } from "../../support/releases/releases.ts";
+import { commandOf, migrateAndStart, stopHost } from "../../support/releases/upgrade-steps.ts";
 import { guacamole, testedBinary } from "../../support/tested-binary.ts";
 
 const installed = new InstalledBinary(testedBinary());
 afterAll(() => installed.remove());
 
 function makeOldCluster() {
-  installed.replace(releasedBinary(LAST_RELEASE));
+  installed.replace(releasedBinary(RELEASE_0_8_0));
   const cluster = makeCluster(2, newestPostgres(), undefined, installed.path);
   cluster.addPooler(cluster.member("m1"), nextPort(), pgBouncerProgram());
   return cluster;
@@ -37,7 +37,7 @@ function plainAnswers(life: ClusterLife): Promise<readonly string[]> {
 }
 
 describeLife(
-  `a cluster that release ${LAST_RELEASE.version} has formed with --require-tls`,
+  `a cluster that release ${RELEASE_0_8_0.version} has formed with --require-tls`,
   makeOldCluster,
   (part) => {
     let [rules, exported] = ["", ""];
@@ -47,22 +47,20 @@ describeLife(
       expect(await plainAnswers(life)).toEqual(["in", "in"]);
     }
 
-    part("keeps its rule for samehost before and after the upgrade is finished", async (life) => {
+    part("keeps its rule for samehost through the migration", async (life) => {
       const m1 = life.cluster.member("m1");
       await life.bringUp("orders", { requireTls: true });
       await life.sql(await life.primary(), `CREATE ROLE ${APP.user} LOGIN PASSWORD '${APP.password}'`);
       await life.sql(await life.primary(), `CREATE DATABASE ${APP.database} OWNER ${APP.user}`);
       await untilPooled(life, [m1]);
-      rules = await commandOf(LAST_RELEASE, life, "hba", "show", "--text");
-      exported = await commandOf(LAST_RELEASE, life, "spec", "export");
+      rules = await commandOf(RELEASE_0_8_0, life, "hba", "show", "--text");
+      exported = await commandOf(RELEASE_0_8_0, life, "spec", "export");
       expect(rules).toContain("samehost");
 
-      await moveMembers(life, installed, null, [...(await life.standbys()), await life.primary()]);
-      await expectRulesKept(life);
-      await life.until(
-        "the upgrade is finished",
-        async () => (await life.ask(m1, "upgrade", "finish")).exitCode === 0,
-      );
+      await Promise.all(life.cluster.members.map((member) => stopHost(life, member)));
+      await migrateAndStart(life, installed);
+      await life.untilWhole();
+      await untilPooled(life, [m1]);
       await expectRulesKept(life);
     });
 
@@ -96,5 +94,5 @@ describeLife(
       expect(await tlsFinding()).toBeUndefined();
     });
   },
-  whyNoPgBouncer() ?? whyNoHistory(LAST_RELEASE),
+  whyNoPgBouncer() ?? whyNoHistory(RELEASE_0_8_0),
 );

@@ -16,7 +16,7 @@ import {
   LAST_RELEASE,
   nameOf,
   RELEASE_0_4_0,
-  RELEASE_0_7_0,
+  RELEASE_0_8_0,
   type Release,
   whyNoHistory,
 } from "../../support/releases/releases.ts";
@@ -56,7 +56,7 @@ async function replaceHost(life: ClusterLife, lost: LocalMember): Promise<void> 
   await life.untilWhole();
 }
 
-for (const release of [FIRST_RELEASE, RELEASE_0_7_0]) {
+for (const release of [FIRST_RELEASE, RELEASE_0_8_0]) {
   describeOld(release, "whose primary's host returns late from a power failure", (part) => {
     let late: LocalMember;
 
@@ -126,7 +126,7 @@ for (const release of [FIRST_RELEASE, RELEASE_0_7_0]) {
   });
 }
 
-for (const release of [RELEASE_0_4_0, RELEASE_0_7_0])
+for (const release of [RELEASE_0_4_0, RELEASE_0_8_0])
   describeOld(release, "that has lost all its hosts", (part) => {
     part(
       "is recovered from its backup by this build, with the token, and with its old drop disabled",
@@ -157,7 +157,7 @@ for (const release of [RELEASE_0_4_0, RELEASE_0_7_0])
     );
   });
 
-describeOld(RELEASE_0_7_0, `that rolls through release ${LAST_RELEASE.version}`, (part) => {
+describeOld(RELEASE_0_8_0, `that rolls through release ${LAST_RELEASE.version}`, (part) => {
   const inTurn = async (life: ClusterLife) => [...(await life.standbys()), await life.primary()];
 
   part("is refused until that upgrade is finished", async (life) => {

@@ -6,7 +6,7 @@ import { describeStory } from "../../support/cluster-story.ts";
 import { NamespaceNetwork } from "../../support/hosts/network-namespaces.ts";
 import { InstalledBinary } from "../../support/releases/installed-binary.ts";
 import { releasedBinary } from "../../support/releases/released-binary.ts";
-import { RELEASE_0_4_0, RELEASE_0_7_0, whyNoHistory } from "../../support/releases/releases.ts";
+import { RELEASE_0_4_0, RELEASE_0_8_0, whyNoHistory } from "../../support/releases/releases.ts";
 import { inOwnSession, migrateAndStart, stopHost } from "../../support/releases/upgrade-steps.ts";
 import { type Site, TwoSites } from "../../support/site/two-sites.ts";
 import { runBinary, testedBinary } from "../../support/tested-binary.ts";
@@ -30,7 +30,7 @@ async function expectAllIsThere(sites: TwoSites, writer: Site): Promise<void> {
 
 for (const [release, earlier] of [
   [RELEASE_0_4_0, "writing"],
-  [RELEASE_0_7_0, "standby"],
+  [RELEASE_0_8_0, "standby"],
 ] as const) {
   const makeSite = (hosts: readonly MemberHost[]) => {
     installed.replace(releasedBinary(release));

@@ -82,7 +82,6 @@ describeLife(
       const { members, ...upgrade } = await upgradeOf(life);
       expect(upgrade).toEqual({ featureLevel: FEATURE_LEVEL, finishesAt: null });
       expect(new Set(members.map(({ release }) => release?.split(" ")[0])).size).toBe(2);
-      await life.command("restart", "--pending-only");
       await life.untilWhole();
       await life.untilNoWarning(/^(?!releases-differ)/);
     });

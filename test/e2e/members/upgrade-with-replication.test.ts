@@ -19,12 +19,7 @@ import { describeStory, LOGIN } from "../../support/cluster-story.ts";
 import { InstalledBinary } from "../../support/releases/installed-binary.ts";
 import { releasedBinary } from "../../support/releases/released-binary.ts";
 import { LAST_RELEASE, nameOf, whyNoHistory } from "../../support/releases/releases.ts";
-import {
-  commandOf,
-  expectExportWithMode,
-  finishUpgrade,
-  moveMembers,
-} from "../../support/releases/upgrade-steps.ts";
+import { commandOf, finishUpgrade, moveMembers } from "../../support/releases/upgrade-steps.ts";
 import { testedBinary } from "../../support/tested-binary.ts";
 import { verbatim, wording } from "../../support/wording/wording.ts";
 
@@ -230,9 +225,6 @@ describeStory(
     part("all go forward again, and once that is finished the old release refuses to start", async (life) => {
       await moveMembers(life, installed, null, [await life.primary(), ...(await life.standbys())]);
       await finishUpgrade(life, installed, LAST_RELEASE, late);
-      const finished = await life.command("spec", "export");
-      expectExportWithMode(finished, exported, "session");
-      exported = finished;
       await expectAllIsThere(life);
     });
 

@@ -19,12 +19,7 @@ import { nextPort } from "../../support/ports-in-turn.ts";
 import { InstalledBinary } from "../../support/releases/installed-binary.ts";
 import { releasedBinary } from "../../support/releases/released-binary.ts";
 import { LAST_RELEASE, nameOf, type Release, whyNoHistory } from "../../support/releases/releases.ts";
-import {
-  expectExportWithMode,
-  finishUpgrade,
-  inOwnSession,
-  moveMembers,
-} from "../../support/releases/upgrade-steps.ts";
+import { finishUpgrade, inOwnSession, moveMembers } from "../../support/releases/upgrade-steps.ts";
 import { type Site, TwoSites } from "../../support/site/two-sites.ts";
 import { runBinary, testedBinary } from "../../support/tested-binary.ts";
 import { wording } from "../../support/wording/wording.ts";
@@ -222,10 +217,6 @@ describeStory(
         LAST_RELEASE,
         defined((await second.standbys())[0], "there are standbys"),
       );
-      // Nobody has chosen a mode for this site's poolers, and they keep theirs.
-      const finished = await second.command("spec", "export");
-      expectExportWithMode(finished, defined(exported.get(second), "it was exported"), "transaction");
-      exported.set(second, finished);
       await second.command("site", "handover");
       await expectAllIsThere(sites, first);
     });

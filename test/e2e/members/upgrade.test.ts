@@ -13,7 +13,6 @@ import { releasedBinary } from "../../support/releases/released-binary.ts";
 import { LAST_RELEASE, type Release, whyNoHistory } from "../../support/releases/releases.ts";
 import {
   commandOf,
-  expectExportWithMode,
   finishUpgrade,
   moveMembers,
   postmastersOf,
@@ -101,7 +100,7 @@ describeLife(
       const [standby] = await life.standbys();
       if (standby === undefined) throw new Error("there are standbys");
       await finishUpgrade(life, installed, LAST_RELEASE, standby);
-      expectExportWithMode(await life.command("spec", "export"), exported, "session");
+      expect(await life.command("spec", "export")).toBe(exported);
       await life.expectNothingLost();
     });
   },

@@ -58,7 +58,7 @@ describe.skipIf(PGBACKREST.refusal !== null)("a trial of a stanza (needs pgbackr
       archive: { state: "ready" },
       hasFile: true,
     });
-    expect(await run("seek", "sharing", "one")).toEqual({ hasFile: true, usesPush: true, isEncrypted: true });
+    expect(await run("seek", "sharing", "one")).toEqual({ hasFile: true, isEncrypted: true });
     expect((await run("seek", "apart", "one")).hasFile).toBe(false);
     expect((await run("seek", "sharing", "two")).hasFile).toBe(false);
   });

@@ -128,14 +128,6 @@ describePrimary((primary) => {
     schemas: { public: { privileges: { sales } } },
   });
 
-  test("leaves a new database open until the upgrade is finished, because no grant could admit a role", async () => {
-    const declared = { revision: 1, databases: { early: { since: 1 } } };
-    const { steps } = planCatalog(declared, await primary.catalog.read(), [], [], 10);
-    expect(await primary.catalog.run(steps.map(({ statement }) => statement))).toEqual([null]);
-    expect(entrants("early")).toBe("app public sales");
-    await converge({ early: { isAbsent: true } });
-  });
-
   test("takes CONNECT away with the last grant, but never from the owner", async () => {
     await converge({
       lent: { owner: "app", ...implied(["usage"]) },

@@ -36,7 +36,6 @@ export class ModelKeeping {
       usedBytes: walBytes,
       walBytes,
       isShared: false,
-      canTrim: true,
     } as const;
     respond({ ok: true, walRoom, look: this.#host.supervisor.look() });
     return true;

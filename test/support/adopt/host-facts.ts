@@ -80,7 +80,6 @@ export function hostFactsOf(
     replication: server.ok ? ALONE : null,
     former: NO_FORMER_WAYS,
     equipment: { extensions: null, closedDirectories: [], whyNoPrograms: null, unreadable: [] },
-    isGuarded: false,
     lostEnvironment: [],
     ...more,
   };

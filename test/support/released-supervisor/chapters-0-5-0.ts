@@ -32,7 +32,7 @@ export async function converseAsOf050(talk: Conversation): Promise<void> {
 }
 
 async function aboutLooks(talk: Conversation, host: SpokenHost): Promise<void> {
-  await host.ask({ ...LOOK, isPatient: true, wantsKinds: true });
+  await host.ask({ ...LOOK, isPatient: true });
   const look = { ...LOOK, since: 0 };
   await host.ask(look);
   await host.askUntil(look, (response) => {

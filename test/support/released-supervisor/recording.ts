@@ -10,6 +10,7 @@ import { converseAsOf050 } from "./chapters-0-5-0.ts";
 import { converseAsOf060 } from "./chapters-0-6-0.ts";
 import { converseAsOf070 } from "./chapters-0-7-0.ts";
 import { converseAsOf080 } from "./chapters-0-8-0.ts";
+import { converseAsOf090 } from "./chapters-0-9-0.ts";
 import { Conversation } from "./conversation.ts";
 import type { Scene } from "./scenes.ts";
 import type { Exchange, Programs } from "./spoken-host.ts";
@@ -84,6 +85,7 @@ export function listenTo(binary: string): Promise<Recording> {
       await converseAsOf060(talk);
       await converseAsOf070(talk);
       await converseAsOf080(talk);
+      await converseAsOf090(talk);
     } finally {
       await talk.end();
     }

@@ -6,6 +6,7 @@ import { livesOfLevel7 } from "./level-7-lives.ts";
 import { livesOfLevel8 } from "./level-8-lives.ts";
 import { livesOfLevel9 } from "./level-9-lives.ts";
 import { livesOfLevel10 } from "./level-10-lives.ts";
+import { livesOfLevel11 } from "./level-11-lives.ts";
 
 /** The name of a life is also the path of its recorded log. */
 function inFolder(folder: string, lives: Readonly<Record<string, Life>>): Readonly<Record<string, Life>> {
@@ -22,5 +23,6 @@ export function allLives(): Readonly<Record<string, Life>> {
     ...inFolder("level-8", livesOfLevel8()),
     ...inFolder("level-9", livesOfLevel9()),
     ...inFolder("level-10", livesOfLevel10()),
+    ...inFolder("level-11", livesOfLevel11()),
   };
 }

@@ -1,10 +1,14 @@
 /** The states that migrated releases went through in their recorded logs, and what the previous release makes of each. */
+
+import { defined } from "../../../src/base/assert.ts";
 import type { apply } from "../../../src/cluster/apply.ts";
 import type { Command } from "../../../src/cluster/command.ts";
 import { decodeEntry } from "../../../src/cluster/command-codec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
+import type * as phases from "../../../src/migration/phases.ts";
 import { START_MS } from "../first-release/life.ts";
 import { logNamesOf, logOf } from "./fixtures.ts";
+import { loadRelease } from "./released-source.ts";
 import { LAST_RELEASE, type Release } from "./releases.ts";
 
 /** The fixture with one line of JSON, a `RaisedState`, for each of a release's `oldStatesOf`. */
@@ -13,9 +17,23 @@ export const RAISED_STATES = `raised-by-${LAST_RELEASE.version}.zst`;
 export const RAISE: Command = {
   id: "raise",
   atMs: START_MS + 86_400_000,
-  by: "local",
+  by: "offline",
   change: { kind: "raise-feature-level", level: LAST_RELEASE.featureLevel },
 };
+
+type PreviousRules = typeof phases & { readonly apply: typeof apply; readonly OLDEST_LEVEL: number };
+
+/** @param directory must not be there yet. */
+export function loadPreviousRules(directory: string): Promise<PreviousRules> {
+  return loadRelease(LAST_RELEASE, directory, ["cluster/apply", "cluster/feature-level", "migration/phases"]);
+}
+
+/** Brings a state to the previous release's level with that release's code: by its migration, or by finishing the upgrade. */
+export function raisedBy(previous: PreviousRules, state: ClusterState): ClusterState {
+  return state.featureLevel < previous.OLDEST_LEVEL
+    ? previous.finishMigration(previous.beginMigration(state, RAISE), RAISE).state
+    : defined(previous.apply(state, RAISE).state, "no command removes the state");
+}
 
 export interface OldState {
   /** The log's name, and the index of the last entry that was applied. */

@@ -1,35 +1,37 @@
-/** Makes a real cluster of a release, kills it, and writes the fixture that `stopped-cluster.ts` reads. */
+/** Writes the fixtures of `stopped-cluster.ts`: a real cluster of a release that was killed, and what the previous release makes of it. */
 import { Database } from "bun:sqlite";
 import { expect } from "bun:test";
-import { copyFileSync, cpSync, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { copyFileSync, cpSync, mkdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { decryptState } from "../../../src/api/backup/encrypted-state.ts";
 import { defined } from "../../../src/base/assert.ts";
-import type { ClusterId, MemberId } from "../../../src/base/ids.ts";
-import type { apply } from "../../../src/cluster/apply.ts";
+import type { ClusterId } from "../../../src/base/ids.ts";
+import type * as rules from "../../../src/cluster/apply.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
+import type * as migration from "../../../src/main/migrate-command.ts";
+import type * as recovery from "../../../src/recovery/recover-command.ts";
 import { storePaths } from "../../../src/store/marker.ts";
-import type { RecoverInput, RecoveryResult, RestoreInput } from "../../../src/store/recover.ts";
+import type * as stores from "../../../src/store/recover.ts";
+import type * as fakeMember from "../../unit/cli/fake-member.ts";
 import { keyFileOf } from "../backup/lost-hosts.ts";
-import { ClusterLife, socketOf } from "../cluster-life.ts";
-import { runBinary } from "../tested-binary.ts";
+import { ClusterLife } from "../cluster-life.ts";
+import { writeFixture } from "./fixtures.ts";
 import { InstalledBinary } from "./installed-binary.ts";
 import { fillOldCluster, hasPoolers, makeOldCluster } from "./old-cluster.ts";
 import { RAISE } from "./old-states.ts";
 import { releasedBinary } from "./released-binary.ts";
-import { loadRelease } from "./released-source.ts";
+import { extractRelease } from "./released-source.ts";
 import { LAST_RELEASE, type Release } from "./releases.ts";
-import { FILES, type Outcomes, packStoppedCluster, STORES, secretKeyIn } from "./stopped-cluster.ts";
+import {
+  FILES,
+  OUTCOMES,
+  type Outcomes,
+  packStoppedCluster,
+  STORES,
+  snapshotIn,
+  unpackStoppedCluster,
+} from "./stopped-cluster.ts";
 import { commandOf } from "./upgrade-steps.ts";
-
-type WithItsRules<Input> = Omit<Input, "rules"> & { readonly rules: PreviousCode };
-
-interface PreviousCode {
-  readonly apply: typeof apply;
-  recoverGroup(input: WithItsRules<RecoverInput>): RecoveryResult;
-  restoreGroup(input: WithItsRules<RestoreInput>): RecoveryResult;
-}
 
 export async function recordStoppedCluster(release: Release): Promise<void> {
   const installed = new InstalledBinary(releasedBinary(release));
@@ -50,11 +52,6 @@ export async function recordStoppedCluster(release: Release): Promise<void> {
       );
       copyFileSync(keyFileOf(life), join(folder, FILES.key));
     }
-    const outcomes: Outcomes = {
-      ...(await raisedStates(release, folder, join(life.cluster.root, "previous"))),
-      exported: await exportOfPreviousRelease(life, release, installed, members),
-    };
-    writeFileSync(join(folder, FILES.outcomes), JSON.stringify(outcomes));
     packStoppedCluster(release, folder);
   } finally {
     await life.remove();
@@ -104,60 +101,49 @@ async function killUnevenly(life: ClusterLife, release: Release, folder: string)
   return { ahead, even, behind };
 }
 
-/** The previous release's own code applies each store's whole log, opens the state files, and raises the feature level. */
-async function raisedStates(
-  release: Release,
-  folder: string,
-  scratch: string,
-): Promise<Omit<Outcomes, "exported">> {
-  const previous = await loadRelease<PreviousCode>(LAST_RELEASE, scratch, ["store/recover", "cluster/apply"]);
-  const raised = ({ state }: { readonly state: ClusterState | null }) =>
-    defined(previous.apply(state, RAISE).state, "the cluster was formed");
-  const group = { clusterId: crypto.randomUUID() as ClusterId, followUp: () => [], rules: previous };
-  const ofStore = (store: string) =>
-    previous.recoverGroup({
-      ...group,
-      databasePath: storePaths(join(folder, store)).database,
-      isDryRun: true,
-    });
-  const ofSnapshot = (snapshotPath: string) =>
-    raised(
-      previous.restoreGroup({
-        ...group,
-        snapshotPath,
-        databasePath: storePaths(join(scratch, crypto.randomUUID())).database,
-        memberId: crypto.randomUUID() as MemberId,
-      }),
-    );
-  const [ahead, even, behind] = [ofStore("ahead"), ofStore("even"), ofStore("behind")];
+/**
+ * The previous release's own code migrates the stores that it must, applies their whole logs, opens the state files, raises the feature
+ * level, and exports the spec.
+ * @param scratch an empty directory.
+ */
+export async function recordOutcomes(release: Release, scratch: string): Promise<void> {
+  const [folder, tree] = [join(scratch, "cluster"), join(scratch, "previous")];
+  mkdirSync(folder);
+  unpackStoppedCluster(release, folder);
+  extractRelease(LAST_RELEASE, tree, "test/unit", "test/support", "test/wording", "package.json");
+  const load = <Module>(path: string): Promise<Module> => import(join(tree, `${path}.ts`));
+  const { apply } = await load<typeof rules>("src/cluster/apply");
+  const { migrate } = await load<typeof migration>("src/main/migrate-command");
+  const { RECOVERY_RULES, readStateSnapshot } = await load<typeof recovery>("src/recovery/recover-command");
+  const { recoverGroup } = await load<typeof stores>("src/store/recover");
+  const { startFakeMember } = await load<typeof fakeMember>("test/unit/cli/fake-member");
+
+  const raised = (state: ClusterState | null) => defined(apply(state, RAISE).state, "the cluster was formed");
+  const ofStore = async (store: string) => {
+    const dataDir = join(folder, store);
+    expect(await migrate({ dataDir })).toMatchObject({ ok: true });
+    const group = { clusterId: crypto.randomUUID() as ClusterId, followUp: () => [], rules: RECOVERY_RULES };
+    return recoverGroup({ ...group, databasePath: storePaths(dataDir).database, isDryRun: true });
+  };
+  const [ahead, even, behind] = [await ofStore("ahead"), await ofStore("even"), await ofStore("behind")];
   expect(ahead.state?.tokens.length).toBeGreaterThan(even.state?.tokens.length ?? Number.NaN);
   expect(even.lastBefore.index).toBeGreaterThan(behind.lastBefore.index);
-  const states = {
-    ahead: raised(ahead),
-    even: raised(even),
-    stateFile: ofSnapshot(join(folder, FILES.state)),
-  };
-  if (!hasPoolers(release)) return states;
-  const decrypted = await decryptState(readFileSync(join(folder, FILES.sealed), "utf8"), secretKeyIn(folder));
-  if (!decrypted.ok) throw new Error(decrypted.error);
-  writeFileSync(join(scratch, "sealed.state"), decrypted.value.snapshot);
-  return { ...states, sealed: ofSnapshot(join(scratch, "sealed.state")) };
-}
+  const stateFile = raised(readStateSnapshot(scratch, await snapshotIn(folder, FILES.state)));
+  const sealed =
+    hasPoolers(release) && raised(readStateSnapshot(scratch, await snapshotIn(folder, FILES.sealed)));
 
-/** The previous release's binary starts on the same directories, and finishes the upgrade. */
-async function exportOfPreviousRelease(
-  life: ClusterLife,
-  release: Release,
-  installed: InstalledBinary,
-  members: MembersByStore,
-): Promise<string> {
-  installed.replace(releasedBinary(LAST_RELEASE));
-  await Promise.all(life.cluster.members.map((member) => life.cluster.start(member)));
-  await life.untilWhole();
-  if (release !== LAST_RELEASE)
-    await life.until("the upgrade is finished", async () => {
-      const socket = socketOf(members.ahead);
-      return (await runBinary(installed.path, "upgrade", "finish", "--socket", socket)).exitCode === 0;
-    });
-  return commandOf(LAST_RELEASE, life, "spec", "export");
+  const member = await startFakeMember();
+  member.fake.state = stateFile;
+  member.fake.selfId = defined(stateFile.reign, "there was a primary").primaryId;
+  const { code, out: exported } = await member.guacamole(["spec", "export"]);
+  await member.close();
+  expect(code).toBe(0);
+  const outcomes: Outcomes = {
+    ahead: raised(ahead.state),
+    even: raised(even.state),
+    stateFile,
+    ...(sealed && { sealed }),
+    exported,
+  };
+  writeFixture(release, OUTCOMES, JSON.stringify(outcomes));
 }

@@ -5,9 +5,13 @@ import { ROOT } from "../source-tree.ts";
 import type { Release } from "./releases.ts";
 
 /** Puts the release's sources into this directory, which must not be there yet. */
-export function extractRelease({ commit }: Release, directory: string): void {
+export function extractRelease(
+  { commit }: Release,
+  directory: string,
+  ...morePaths: readonly string[]
+): void {
   mkdirSync(directory);
-  const archive = Bun.spawnSync(["git", "-C", ROOT, "archive", commit, "src", "migrations"]);
+  const archive = Bun.spawnSync(["git", "-C", ROOT, "archive", commit, "src", "migrations", ...morePaths]);
   const unpacked = Bun.spawnSync(["tar", "-x", "-C", directory], { stdin: archive.stdout });
   if (archive.exitCode !== 0 || unpacked.exitCode !== 0)
     throw new Error(`the sources of ${commit} cannot be unpacked: ${archive.stderr}${unpacked.stderr}`);

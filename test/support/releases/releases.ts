@@ -15,6 +15,7 @@ export const RELEASE_0_5_0: Release = { version: "0.5.0", commit: "eea61d36ce0c"
 export const RELEASE_0_6_0: Release = { version: "0.6.0", commit: "abdfb402e418", featureLevel: 8 };
 export const RELEASE_0_7_0: Release = { version: "0.7.0", commit: "6ccba9ea77b1", featureLevel: 9 };
 export const RELEASE_0_8_0: Release = { version: "0.8.0", commit: "adb50b9a951a", featureLevel: 10 };
+export const RELEASE_0_9_0: Release = { version: "0.9.0", commit: "4c6f9d55a5c0", featureLevel: 11 };
 
 /** The oldest first. */
 export const RELEASES: readonly Release[] = [
@@ -25,6 +26,7 @@ export const RELEASES: readonly Release[] = [
   RELEASE_0_6_0,
   RELEASE_0_7_0,
   RELEASE_0_8_0,
+  RELEASE_0_9_0,
 ];
 
 export const LAST_RELEASE = defined(RELEASES.at(-1), "there are releases");

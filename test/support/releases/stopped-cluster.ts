@@ -1,8 +1,8 @@
 /** The fixture `stopped-cluster.tar.zst` of each release: what a real cluster of three had stored when it was killed. */
-import { readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { defined } from "../../../src/base/assert.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
+import { openStateFile } from "../../../src/recovery/open-state-file.ts";
 import { fixturePathOf } from "./fixtures.ts";
 import { LAST_RELEASE, type Release } from "./releases.ts";
 
@@ -15,14 +15,16 @@ const ARCHIVE = "stopped-cluster.tar.zst";
 export const STORES = ["ahead", "even", "behind"] as const;
 
 export const FILES = {
-  /** Of `guacamole backup-state`. */
+  /** Of `guacamole backup-state`. From 0.9.0 on it is encrypted. */
   state: "orders.state",
   /** The encrypted state in a backup, and its key. Releases before 0.4.0 have neither. */
   sealed: "guacamole-state.jwe",
   key: "orders.key",
   exported: "spec.yaml",
-  outcomes: `raised-by-${LAST_RELEASE.version}.json`,
 } as const;
+
+/** The fixture with the `Outcomes`. */
+export const OUTCOMES = `stopped-cluster-raised-by-${LAST_RELEASE.version}.json.zst`;
 
 /** What the previous release makes of the files, once it has raised the feature level to its own. */
 export interface Outcomes {
@@ -34,24 +36,34 @@ export interface Outcomes {
   readonly exported: string;
 }
 
+export const hasStoppedCluster = (release: Release): boolean => existsSync(fixturePathOf(release, ARCHIVE));
+
 export function packStoppedCluster(release: Release, folder: string): void {
   const archive = tar(["-c", "--sort=name", "--numeric-owner", "--owner=0", "--group=0", "-C", folder, "."]);
   writeFileSync(fixturePathOf(release, ARCHIVE), Bun.zstdCompressSync(archive, { level: 19 }));
 }
 
 /** @param folder an empty directory. */
-export function unpackStoppedCluster(release: Release, folder: string): Outcomes {
+export function unpackStoppedCluster(release: Release, folder: string): void {
   const archive = Bun.zstdDecompressSync(readFileSync(fixturePathOf(release, ARCHIVE)));
   tar(["-x", "--no-same-owner", "--touch", "-C", folder], archive);
-  return JSON.parse(readFileSync(join(folder, FILES.outcomes), "utf8")) as Outcomes;
 }
 
-export function secretKeyIn(folder: string): string {
-  const lines = readFileSync(join(folder, FILES.key), "utf8").split("\n");
-  return defined(
-    lines.find((line) => /^[^#\s]/.test(line)),
-    "the file has a key",
-  );
+/** The secret key of the cluster's backups, if it had one. */
+export function secretKeysIn(folder: string): readonly string[] {
+  const path = join(folder, FILES.key);
+  return existsSync(path)
+    ? readFileSync(path, "utf8")
+        .split("\n")
+        .filter((line) => /^[^#\s]/.test(line))
+    : [];
+}
+
+/** Returns the snapshot in one of the state files, which is decrypted if necessary. */
+export async function snapshotIn(folder: string, name: string): Promise<Uint8Array> {
+  const opened = await openStateFile(join(folder, name), secretKeysIn(folder));
+  if (!opened.ok) throw new Error(opened.error);
+  return opened.value;
 }
 
 /** The hash of each regular file below a directory, by its path. */

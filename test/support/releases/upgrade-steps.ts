@@ -1,7 +1,6 @@
 /** What an operator does in an upgrade and on the way back: the binary is replaced, and one member after the other is started again. */
 import { expect } from "bun:test";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
-import type { PoolMode } from "../../../src/cluster/pooler/pooler-spec.ts";
 import type { LocalMember, MemberHost } from "../../../src/demo/local-cluster.ts";
 import { sendSignal } from "../../../src/system/own-processes.ts";
 import { type ClusterLife, socketOf } from "../cluster-life.ts";
@@ -93,12 +92,6 @@ export async function finishUpgrade(
   installed.replace(testedBinary());
   await life.cluster.start(member);
   await life.untilWhole();
-}
-
-/** Finishing the upgrade adds the section `pooler` with this mode to an export that lacks it, and changes nothing else. */
-export function expectExportWithMode(exported: string, before: string, mode: PoolMode): void {
-  const pooler = { mode, poolSize: 20, maxClients: 1000, pauseTimeout: "2s" };
-  expect(Bun.YAML.parse(exported)).toEqual({ pooler, ...(Bun.YAML.parse(before) as object) });
 }
 
 /** Stops the member, its supervisor and PostgreSQL, as `upgrade migrate` demands. A pooler is left running. */

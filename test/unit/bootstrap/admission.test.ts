@@ -69,15 +69,11 @@ describe("a new host with the secret", () => {
       expect(decide(impostor, [listed(M4)])).toEqual(ok({ replaces: null, tokenKey: "key-of-m4" }));
   });
 
-  test("may run 0.8.0 until the upgrade is finished, but cannot pose as a member that does", () => {
-    const state = stateOf({ featureLevel: 10 });
-    expect(decide(OF_0_8_0, [listed(OF_0_8_0)], { state })).toEqual(ok({ replaces: null, tokenKey: null }));
+  test("needs a key for its token, and cannot pose as a member", () => {
     expect(decide(OF_0_8_0, [listed(OF_0_8_0)])).toEqual(refusal("too old"));
     const standing = { kind: "member", clusterId: "c", isInitialized: true } as const;
     for (const other of [{ standing }, { name: "m5" }])
-      expect(decide(OF_0_8_0, [listed({ ...OF_0_8_0, ...other })], { state })).toEqual(
-        refusal("no empty host"),
-      );
+      expect(decide(M4, [listed({ ...M4, ...other })])).toEqual(refusal("no empty host"));
   });
 
   test("gets an answer from a member whose listed hosts and DNS never answer", async () => {

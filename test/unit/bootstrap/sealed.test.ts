@@ -42,7 +42,7 @@ describe("sealed text", () => {
   test("of another release is answered with what is wrong", async () => {
     const asked = seal.encrypt('{"kind":"later"}', "question");
     const answered = await answerBootstrapRequest(seal, asked, async () => ({
-      kind: "join-token",
+      kind: "encrypted-join-token",
       token: "t",
     }));
     expect(seal.decrypt(answered ?? "", asked)).toContain(wording("another-release"));

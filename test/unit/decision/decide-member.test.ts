@@ -59,6 +59,7 @@ function settings(upstream: string | null, rule: readonly [number, ...string[]] 
     ...LOCAL,
     upstream: upstream === null ? null : { host: upstream, port: 5432 },
     synchronousStandbyNames: rule === null ? null : { k, names: names.map(standbyName) },
+    holdsCancels: true,
     memberIds: ["m1", "m2", "m3"].map(id),
   });
 }

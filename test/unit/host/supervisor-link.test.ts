@@ -149,7 +149,7 @@ function ofRelease(release: string | null): object {
 }
 
 test.each([
-  "0.8.0 (adb50b9a951a)",
+  "0.9.0 (4c6f9d55a5c0)",
   "0.10.0 (0123456789ab)",
   "1.2.0 (0123456789ab)",
   "0.0.0-source (unknown)",
@@ -165,7 +165,7 @@ test.each([
   },
 );
 
-test.each(["0.7.0 (6ccba9ea77b1)", "0.3.0 (3d2c3ade7022)", null])(
+test.each(["0.8.0 (adb50b9a951a)", "0.3.0 (3d2c3ade7022)", null])(
   "a supervisor of release %s is refused, and is asked for nothing but its report",
   async (release) => {
     const requests = await requestsTo(ofRelease(release), async (link, socketPath) => {

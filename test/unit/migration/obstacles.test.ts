@@ -38,7 +38,7 @@ test("only a member of an earlier release that answers is an obstacle", () => {
 
 test("a member whose log has the end of the upgrade to the previous release is not migrated", () => {
   const raise = (level: number) => [command("raise", { kind: "raise-feature-level", level })];
-  expect(why({ unapplied: raise(OLDEST_LEVEL) })).toContain("0.8.0");
+  expect(why({ unapplied: raise(OLDEST_LEVEL) })).toContain("0.9.0");
   expect(why({ unapplied: raise(OLDEST_LEVEL - 1) })).toBeNull();
 });
 

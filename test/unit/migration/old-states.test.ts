@@ -1,36 +1,40 @@
 /**
  * Every state in the recorded logs of the migrated releases, compared with what the previous release makes of it when it raises the
- * feature level. `make record-release TESTS=test/unit/migration/old-states.test.ts` has the previous release's own code write that.
+ * feature level, or migrates it. `make record-release TESTS=test/unit/migration/old-states.test.ts` has the previous release's own code write that.
  */
 import { beforeAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
 import { defined } from "../../../src/base/assert.ts";
 import { apply } from "../../../src/cluster/apply.ts";
-import { migrateState } from "../../../src/migration/steps.ts";
+import { verifiedVersionsOf } from "../../../src/cluster/spec/spec-history.ts";
+import { beginMigration, finishMigration, migratedForRecovery } from "../../../src/migration/phases.ts";
 import { IS_RECORDING, readFixture, writeFixture } from "../../support/releases/fixtures.ts";
 import {
   continued,
+  loadPreviousRules,
   type OldState,
   oldStatesOf,
   RAISE,
   RAISED_STATES,
   type RaisedState,
+  raisedBy,
 } from "../../support/releases/old-states.ts";
-import { loadRelease } from "../../support/releases/released-source.ts";
-import { LAST_RELEASE, MIGRATED_RELEASES, type Release } from "../../support/releases/releases.ts";
+import {
+  FIRST_RELEASE,
+  LAST_RELEASE,
+  MIGRATED_RELEASES,
+  type Release,
+} from "../../support/releases/releases.ts";
 import { inMemory } from "../store/sample.ts";
+import { durabilityChange, THREE_STANDBYS } from "./old-store.ts";
 
 function record(): Promise<void> {
   return inMemory(async (directory) => {
-    const previous = await loadRelease<{ apply: typeof apply }>(LAST_RELEASE, join(directory, "release"), [
-      "cluster/apply",
-    ]);
+    const previous = await loadPreviousRules(join(directory, "release"));
     for (const release of MIGRATED_RELEASES) {
-      const lines = oldStatesOf(release).map(({ place, state, next }) => {
-        const applied = previous.apply(state, RAISE);
-        if (!applied.outcome.ok) throw new Error(`${place} is not raised: ${applied.outcome.code}`);
+      const lines = oldStatesOf(release).map(({ state, next }) => {
         // The JSON round trip is the one that a stored state takes.
-        const raised = JSON.parse(JSON.stringify(applied.state));
+        const raised = JSON.parse(JSON.stringify(raisedBy(previous, state)));
         const line: RaisedState = { raised, continued: continued(previous.apply, raised, next) };
         return JSON.stringify(line);
       });
@@ -86,21 +90,39 @@ describe.each([...MIGRATED_RELEASES])("the states of release $version", (release
   test(`are migrated to what ${LAST_RELEASE.version} raises them to`, () => {
     // One member migrates for all, so the order of the keys does not matter here.
     expectSame(cases, ({ state, raised }) => [
-      withSortedKeys(migrateState(state, RAISE)),
+      withSortedKeys(migratedForRecovery(state, RAISE)),
       withSortedKeys(raised),
     ]);
   });
 
   test("the next command, which an old log may have left unapplied, does not throw", () => {
     const failed = cases.filter(({ state, next }) =>
-      continued(apply, migrateState(state, RAISE), next).answers.some(
+      continued(apply, beginMigration(state, RAISE), next).answers.some(
         ({ outcome }) => !outcome.ok && outcome.code === "command-failed",
       ),
     );
     expect(failed.map(({ place }) => place)).toEqual([]);
   });
 
+  test("X17: a change of the spec that an old log has left unapplied is kept, and is in the spec's history", () => {
+    expectSame(cases, ({ state }) => {
+      const applied = apply(beginMigration(state, RAISE), durabilityChange(state));
+      const migrated = finishMigration(defined(applied.state, "it is formed"), RAISE).state;
+      const isRecorded = migrated.specHistory?.some(({ generation }) => generation === state.generation + 1);
+      return [
+        [applied.outcome, migrated.spec.durability, isRecorded, verifiedVersionsOf(migrated).ok],
+        [{ ok: true }, THREE_STANDBYS, true, true],
+      ];
+    });
+  });
+
   test(`once ${LAST_RELEASE.version} has raised them, the next command does what it does in that release`, () => {
     expectSame(cases, (each) => [continued(apply, each.raised, each.next), each.continued]);
   });
+});
+
+test("a migration that the previous release has begun ends at that release's level, whose members may still run", () => {
+  const { state } = defined(oldStatesOf(FIRST_RELEASE).at(-1), "there are states");
+  const begun = { ...beginMigration(state, RAISE), featureLevel: LAST_RELEASE.featureLevel };
+  expect(finishMigration(begun, RAISE).state).toEqual(migratedForRecovery(state, RAISE));
 });

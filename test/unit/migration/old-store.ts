@@ -2,10 +2,11 @@
 import { defined } from "../../../src/base/assert.ts";
 import type { LogIndex } from "../../../src/base/ids.ts";
 import type { Command } from "../../../src/cluster/command.ts";
+import { DEFAULT_QUORUM } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { migrateStore } from "../../../src/migration/migrate-store.ts";
 import type { SqliteLogStore } from "../../../src/store/sqlite-log-store.ts";
-import { commandEntry, openStore, write } from "../store/sample.ts";
+import { command, commandEntry, openStore, write } from "../store/sample.ts";
 
 export const OLD_LEVEL = 6;
 export const STAMP = { id: "migration", atMs: 2_000 };
@@ -40,6 +41,14 @@ export function append(path: string, commands: readonly Command[], isApplied: bo
 }
 
 export const migrate = (path: string): string => migrateStore(path, stateOf(path), STAMP);
+
+export const THREE_STANDBYS = { ...DEFAULT_QUORUM, synchronousStandbys: 3 };
+
+/** A change of the spec that is refused unless the state still has this generation. */
+export function durabilityChange({ generation, spec: { declared, ...spec } }: ClusterState): Command {
+  const change = { kind: "change-spec", generation, spec: { ...spec, durability: THREE_STANDBYS } } as const;
+  return command("three-standbys", declared === undefined ? change : { ...change, keepsDeclared: true });
+}
 
 /** Roles with verifiers, which compress as badly as real ones. */
 export function manyRoles(count: number): NonNullable<ClusterState["spec"]["declared"]> {

@@ -1,49 +1,46 @@
 /**
  * What a real cluster of each release had stored when it was killed, compared with what the previous release makes of it.
- * `make record-release TESTS=test/unit/migration/stopped-clusters.test.ts` runs the releases' binaries, with PostgreSQL and PgBouncer.
+ * `make record-release TESTS=test/unit/migration/stopped-clusters.test.ts` has that release's code write this. If a release has
+ * no recorded cluster yet, it first runs its binary, with PostgreSQL and PgBouncer.
  */
 import { afterEach, beforeAll, beforeEach, describe, expect, test } from "bun:test";
 import { mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { decryptState } from "../../../src/api/backup/encrypted-state.ts";
 import { defined } from "../../../src/base/assert.ts";
-import type { Generation } from "../../../src/base/ids.ts";
 import { ok } from "../../../src/base/result.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
 import { FEATURE_LEVEL, OLDER_RELEASE_REMEDY, OLDEST_LEVEL } from "../../../src/cluster/feature-level.ts";
-import { DEFAULT_POOLER, UNCHOSEN_POOLER } from "../../../src/cluster/pooler/pooler-spec.ts";
 import { verifiedVersionsOf } from "../../../src/cluster/spec/spec-history.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { checkMigration, migrate } from "../../../src/main/migrate-command.ts";
-import {
-  forceNewGroup,
-  readBackup,
-  readStateSnapshot,
-  restore,
-} from "../../../src/recovery/recover-command.ts";
+import { forceNewGroup, readStateSnapshot, restore } from "../../../src/recovery/recover-command.ts";
 import { setAddresses } from "../../../src/recovery/set-address-command.ts";
 import { storePaths } from "../../../src/store/marker.ts";
 import { writeMemberTls } from "../../../src/store/member-files.ts";
 import { inspectStore } from "../../../src/store/recover.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { freePort } from "../../support/ports-in-turn.ts";
-import { IS_RECORDING } from "../../support/releases/fixtures.ts";
+import { IS_RECORDING, readFixture } from "../../support/releases/fixtures.ts";
 import { hasPoolers } from "../../support/releases/old-cluster.ts";
-import { recordStoppedCluster } from "../../support/releases/record-stopped-cluster.ts";
+import { recordOutcomes, recordStoppedCluster } from "../../support/releases/record-stopped-cluster.ts";
 import { LAST_RELEASE, RELEASES } from "../../support/releases/releases.ts";
 import {
   FILES,
   hashesOfFiles,
+  hasStoppedCluster,
+  OUTCOMES,
   type Outcomes,
   STORES,
-  secretKeyIn,
+  secretKeysIn,
+  snapshotIn,
   unpackStoppedCluster,
 } from "../../support/releases/stopped-cluster.ts";
 import { applyCommands } from "../api/fixture.ts";
 import { startFakeMember } from "../cli/fake-member.ts";
 import { eventually, type MemberSetup, Members } from "../consensus/members.ts";
 import { identityFor } from "../peer/identities.ts";
-import { tokenCommand } from "../store/sample.ts";
+import { inMemory, tokenCommand } from "../store/sample.ts";
+import { append, durabilityChange, THREE_STANDBYS } from "./old-store.ts";
 
 type Store = (typeof STORES)[number];
 
@@ -53,6 +50,8 @@ const setups = new Map<Store, MemberSetup>();
 
 const pathOf = (name: string): string => join(members.root, name);
 const inspect = (name: string) => inspectStore(storePaths(pathOf(name)).database);
+const stateInFile = async (name: string): Promise<ClusterState> =>
+  defined(readStateSnapshot(members.root, await snapshotIn(members.root, name)), "it was formed");
 const stateIn = (name: string): ClusterState => defined(inspect(name).state, "it was formed");
 
 /** The recorded ports may be in use, and the recorded certificates expire. So the members get new ones of both. */
@@ -122,8 +121,13 @@ async function expectChangesAreAgreed(): Promise<void> {
 }
 
 /** The parts of the state that a recovery takes over as they are. */
-function lastingPartsOf({ spec, tokens, authority, pooledWithoutReset, jobs }: ClusterState) {
-  return { spec, tokens, authority, pooledWithoutReset, jobs };
+function lastingPartsOf({ spec, tokens, authority, jobs }: ClusterState) {
+  return { spec, tokens, authority, jobs };
+}
+
+/** The version of the spec that stores the pool mode has the time of the migration. */
+function withoutTimes({ specHistory, ...state }: ClusterState) {
+  return { ...state, specHistory: specHistory?.map(({ atMs: _, checksum: __, ...version }) => version) };
 }
 
 describe.each([...RELEASES])("what release $version has stored", (release) => {
@@ -131,26 +135,21 @@ describe.each([...RELEASES])("what release $version has stored", (release) => {
   /** A cluster of the previous release stays at its level until its upgrade is finished. */
   const featureLevel = needsMigration ? FEATURE_LEVEL : OLDEST_LEVEL;
 
-  /** What the migration makes of a state of the previous release. Its poolers keep their mode, and get the reset. */
-  function migrated(state: ClusterState): ClusterState {
-    if (!needsMigration) return state;
-    const { pooledWithoutReset, spec, generation, ...rest } = state;
-    const pooler = spec.pooler ?? (hasPoolers(release) ? UNCHOSEN_POOLER : DEFAULT_POOLER);
-    const next = (generation + Number(spec.pooler === undefined)) as Generation;
-    return { ...rest, featureLevel, spec: { ...spec, pooler }, generation: next };
-  }
-
   async function expectAgreedOn(recorded: ClusterState): Promise<void> {
     const state = await agreedState();
-    const specHistory = state.specHistory?.filter(({ generation }) => generation <= recorded.generation);
-    expect<unknown>({ ...state, specHistory }).toEqual(migrated(recorded));
+    expect(withoutTimes(state)).toEqual(withoutTimes({ ...recorded, featureLevel }));
     expect(verifiedVersionsOf(state).ok).toBe(true);
   }
 
-  if (IS_RECORDING) beforeAll(() => recordStoppedCluster(release));
+  if (IS_RECORDING)
+    beforeAll(async () => {
+      if (!hasStoppedCluster(release)) await recordStoppedCluster(release);
+      await inMemory((scratch) => recordOutcomes(release, scratch));
+    });
   beforeEach(() => {
     members = new Members();
-    outcomes = unpackStoppedCluster(release, members.root);
+    unpackStoppedCluster(release, members.root);
+    outcomes = JSON.parse(readFixture(release, OUTCOMES));
   });
   afterEach(() => members.close());
 
@@ -198,6 +197,17 @@ describe.each([...RELEASES])("what release $version has stored", (release) => {
     await expectChangesAreAgreed();
   });
 
+  test("X17: a change of the spec that only the end of one log has is kept", async () => {
+    await moveToThisMachine();
+    const before = stateIn("ahead");
+    append(storePaths(pathOf("even")).database, [durabilityChange(before)], false);
+    await migrateAll("even", "behind");
+    await start("even", "behind");
+    const state = await agreedState();
+    expect(state.spec).toEqual({ ...outcomes.even.spec, durability: THREE_STANDBYS });
+    expect(verifiedVersionsOf(state).ok).toBe(true);
+  });
+
   test("a member that is migrated after the others have gone on drops its uncommitted commands", async () => {
     await moveToThisMachine();
     await migrateAll("even", "behind");
@@ -214,15 +224,15 @@ describe.each([...RELEASES])("what release $version has stored", (release) => {
     await migrateAll("ahead");
     expect(await forceNewGroup({ dataDir: pathOf("ahead"), makePrimary: false })).toMatchObject({ ok: true });
     expect(stateIn("ahead")).not.toHaveProperty("migration");
-    expect(lastingPartsOf(stateIn("ahead"))).toEqual(lastingPartsOf(migrated(outcomes.ahead)));
+    expect(lastingPartsOf(stateIn("ahead"))).toEqual(lastingPartsOf(outcomes.ahead));
   });
 
   test("'recover restore' opens its state file", async () => {
     const file = pathOf(FILES.state);
-    expect(readBackup(file)).toEqual(outcomes.stateFile);
+    expect(withoutTimes(await stateInFile(FILES.state))).toEqual(withoutTimes(outcomes.stateFile));
     mkdirSync(pathOf("restored"));
     const request = { file, dataDir: pathOf("restored"), memberName: "m1", makePrimary: false };
-    expect(await restore(request)).toMatchObject({ ok: true });
+    expect(await restore({ ...request, keys: secretKeysIn(members.root) })).toMatchObject({ ok: true });
     expect(await checkMigration(request)).toEqual(
       ok(expect.objectContaining({ hasState: true, migrated: null })),
     );
@@ -231,20 +241,14 @@ describe.each([...RELEASES])("what release $version has stored", (release) => {
 
   if (hasPoolers(release))
     test("the encrypted state in its backup opens", async () => {
-      const decrypted = await decryptState(
-        readFileSync(pathOf(FILES.sealed), "utf8"),
-        secretKeyIn(members.root),
-      );
-      if (!decrypted.ok) throw new Error(decrypted.error);
-      expect(readStateSnapshot(members.root, decrypted.value.snapshot)).toEqual(
-        defined(outcomes.sealed, "it was recorded"),
-      );
+      const state = await stateInFile(FILES.sealed);
+      expect(withoutTimes(state)).toEqual(withoutTimes(defined(outcomes.sealed, "it was recorded")));
     });
 
   test(`the spec is exported as ${LAST_RELEASE.version} exports it, and the old export changes nothing`, async () => {
     const member = await startFakeMember();
     try {
-      const state = { ...defined(readBackup(pathOf(FILES.state)), "it was formed"), featureLevel };
+      const state = { ...(await stateInFile(FILES.state)), featureLevel };
       member.fake.state = state;
       member.fake.selfId = defined(state.reign, "there was a primary").primaryId;
       applyCommands(member.fake);

@@ -355,7 +355,7 @@ test("apply to a peer that reads nothing: entries are dropped, heartbeats go fir
   const socket = await dial(one.address, await identityFor(authority, CLUSTER, M2));
   socket.pause();
   const hello = { protocol: 1, clusterId: CLUSTER, memberId: M2, recoveryEpoch: 0, purpose: "raft" };
-  socket.write(encodeFrame("hello", Buffer.from(JSON.stringify(hello))));
+  socket.write(encodeFrame("hello", Buffer.from(JSON.stringify({ ...hello, featureLevel: FEATURE_LEVEL }))));
   while ((await kindOf(one.transport.call(M2, "echo", null, 1))).startsWith("unreachable"))
     await Bun.sleep(1);
   const data = new Uint8Array(200_000);
@@ -585,49 +585,33 @@ describe("strangers", () => {
     }
   });
 
-  test("of the previous release are refused once the cluster has left its level", async () => {
+  test.each([
+    ["of the previous release are refused once the cluster has left its level", OLDEST_LEVEL, FEATURE_LEVEL],
+    [
+      "of an older release, whose hello has no level, are refused at the oldest level",
+      undefined,
+      OLDEST_LEVEL,
+    ],
+  ])("%s", async (_, featureLevel, clusterLevel) => {
     const one = await start(
       await identityFor(authority, CLUSTER, M1),
       freePort(),
       {},
       undefined,
-      FEATURE_LEVEL,
+      clusterLevel,
     );
     const hello = { protocol: 1, clusterId: CLUSTER, memberId: M2, recoveryEpoch: 0, purpose: "raft" };
     const socket = await dial(one.address, await identityFor(authority, CLUSTER, M2));
-    socket.write(encodeFrame("hello", Buffer.from(JSON.stringify(hello))));
+    socket.write(encodeFrame("hello", Buffer.from(JSON.stringify({ ...hello, featureLevel }))));
     expect(await one.journal.saw(/^peer.refused/)).toContain(OLDER_RELEASE_REMEDY);
-  });
-
-  test("of an older release are refused at their first status, and from then on at their hello", async () => {
-    const one = await start(await identityFor(authority, CLUSTER, M1));
-    const connect = async (life: string, featureLevel: number) => {
-      const hello = {
-        protocol: 1,
-        clusterId: CLUSTER,
-        memberId: M2,
-        recoveryEpoch: 0,
-        purpose: "raft",
-        life,
-      };
-      const said = { status: { ...status, memberId: M2, featureLevel }, ageMs: 0 };
-      const socket = await dial(one.address, await identityFor(authority, CLUSTER, M2));
-      socket.write(encodeFrame("hello", Buffer.from(JSON.stringify(hello))));
-      socket.write(encodeFrame("status", Buffer.from(JSON.stringify(said))));
-    };
-    await connect("older", OLDEST_LEVEL - 1);
-    expect(await one.journal.saw(/^peer.malformed/)).toContain(OLDER_RELEASE_REMEDY);
-    await connect("older", OLDEST_LEVEL - 1);
-    expect(await one.journal.saw(/^peer.refused/)).toContain(OLDER_RELEASE_REMEDY);
-    await connect("upgraded", OLDEST_LEVEL);
-    await one.journal.saw(/^status/);
   });
 
   test("that contradict their certificate, or send an oversized frame or nonsense, are disconnected", async () => {
     const one = await start(await identityFor(authority, CLUSTER, M1));
     const greeting = (fields: object) =>
       encodeFrame("hello", Buffer.from(JSON.stringify({ recoveryEpoch: 0, purpose: "raft", ...fields })));
-    const hello = (memberId: MemberId, protocol = 1) => greeting({ protocol, clusterId: CLUSTER, memberId });
+    const hello = (memberId: MemberId, protocol = 1) =>
+      greeting({ protocol, clusterId: CLUSTER, memberId, featureLevel: FEATURE_LEVEL });
     const oversized = new Uint8Array(5);
     new DataView(oversized.buffer).setUint32(0, FRAME_BYTES_MAX + 1);
     const attempts: readonly [readonly Uint8Array[], string][] = [

@@ -89,6 +89,7 @@ const NOT_STORED: Readonly<Record<string, readonly string[]>> = {
     "cluster/parameters/parameter-rules.ts",
   ],
   "the rules only compare or count them": [
+    "cluster/backup/archive-setting.ts",
     "cluster/backup/drill.ts",
     "cluster/major-upgrade/former-archives.ts",
     "cluster/replication/leftover-slots.ts",

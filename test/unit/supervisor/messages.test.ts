@@ -128,10 +128,8 @@ describe("a member's client", () => {
         "supervisor/socket/parse-request",
       ]);
       const { client } = await connect(released.parseEnvelope, {});
-      // The first kind precedes all work of a new option on an empty host, so its refusal only ends that command.
-      // After a refusal of the second, a server without a session reports no limits, as in the previous release.
-      // The third goes only to a supervisor that reports whether its server is closed.
-      const mayBeRefused = ["prepare-copy-storage", "read-limits", "end-sessions"];
+      // This kind goes only to a supervisor that reports whether its server is closed.
+      const mayBeRefused = ["end-sessions"];
       for (const request of SAMPLES.filter(({ kind }) => !mayBeRefused.includes(kind)))
         expect({ request, ...(await client.request(request)) }).toMatchObject({ request, ok: true });
     },

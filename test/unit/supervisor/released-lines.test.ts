@@ -17,6 +17,8 @@ import { LAST_RELEASE, type Release, whyNoHistory } from "../../support/releases
 
 /** These need what the conversation's hosts lack: a pgBackRest that knows their major, an archive with half a file, a disk that hangs. */
 const UNRECORDED = ["change-stanza", "isCutShort", "disks"];
+/** No member of the previous release asks for this. */
+const UNASKED = "understands";
 
 /** The kinds of request, the fields of answers, and the kinds of event, out of the release's sources. */
 function namesOf(release: Release): readonly string[] {
@@ -85,7 +87,7 @@ describe("with the previous release", () => {
         ...done.flatMap(({ request, response }) => [request.kind, ...Object.keys(response)]),
         ...events.map((line) => at(JSON.parse(line), "event.kind")),
       ]);
-      const known = namesOf(LAST_RELEASE);
+      const known = namesOf(LAST_RELEASE).filter((name) => name !== UNASKED);
       expect(known.length).toBeGreaterThan(90);
       expect(known.filter((name) => !recorded.has(name) && !UNRECORDED.includes(name))).toEqual([]);
     },

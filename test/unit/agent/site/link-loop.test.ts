@@ -9,7 +9,7 @@ import { err, ok } from "../../../../src/base/result.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change, Command } from "../../../../src/cluster/command.ts";
 import type { RaftStatus } from "../../../../src/cluster/consensus.ts";
-import { FEATURE_LEVEL, OLDER_RELEASE_REMEDY, OLDEST_LEVEL } from "../../../../src/cluster/feature-level.ts";
+import { OLDER_RELEASE_REMEDY, OLDEST_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { changesFromMessage, siteMessageOf } from "../../../../src/cluster/site/exchange.ts";
 import { mirrorHashOf, mirrorOf } from "../../../../src/cluster/site/mirror.ts";
 import { isOlderSiteLevel } from "../../../../src/cluster/site/older-site.ts";
@@ -112,7 +112,6 @@ test("a site that does not answer is reported, with each address", async () => {
   await site.clock.pass(4_000);
   expect(site.loop.status).toEqual({
     heardAgoMs: 3_999,
-    featureLevel: FEATURE_LEVEL,
     lagBytes: null,
     problem: expect.stringContaining(verbatim("m3.test:8008: no answer in time")),
   });
@@ -165,7 +164,7 @@ test("an older site is refused, changes nothing, and is followed again once it i
   expect(site.committed).toEqual([]);
   site.other.state = { ...site.other.state, featureLevel: OLDEST_LEVEL };
   await site.clock.pass(2_500);
-  expect(site.loop.status).toMatchObject({ problem: null, featureLevel: OLDEST_LEVEL });
+  expect(site.loop.status).toMatchObject({ problem: null });
   expect(site.consensus.state.spec.declared?.roles?.["app"]?.login).toBe(true);
 });
 

@@ -175,12 +175,6 @@ describe("unused join and link tokens", () => {
     });
   });
 
-  test("stay until the upgrade from 0.8.0 is finished, and the answer says so", async () => {
-    const { notice, ...left } = await afterRevoking("admin", { featureLevel: 10 });
-    expect(left).toMatchObject({ joinTokens: ["m3", null], link: { other: null } });
-    expect(notice).toMatch(/join tokens stay valid until 1970-01-01T01:00:05.*link token stays valid/);
-  });
-
   test("do not include a link that a site uses", async () => {
     const link = defined(linkedStates().first.link, "it is linked");
     const after = await afterRevoking("admin", { link });

@@ -5,12 +5,11 @@ import type { FullSpecDocument } from "../../../../src/api/spec/full-spec-routes
 import type { SpecAppliedDocument } from "../../../../src/api/spec/spec-documents.ts";
 import { defined } from "../../../../src/base/assert.ts";
 import { err, ok } from "../../../../src/base/result.ts";
-import { FEATURE_LEVEL, OLDEST_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { mirrorOf } from "../../../../src/cluster/site/mirror.ts";
 import type { ProductionGap } from "../../../../src/decision/monitoring/production-gaps.ts";
 import { foreseeOutsiders } from "../../../../src/decision/roles/foresee-outsiders.ts";
 import { BLANK, NEW_DATABASE } from "../../../support/roles/catalog-model.ts";
-import { type Fake, living, read, request } from "../fixture.ts";
+import { type Fake, living, read, request, stateOf } from "../fixture.ts";
 
 const get = async <T>(fake: Fake, path: string) => read<T>(await request(fake, "GET", path));
 const apply = async (fake: Fake, declared: object, query = "") =>
@@ -22,10 +21,10 @@ const impliedIn = (fake: Fake) => fake.state?.spec.declared?.databases?.["orders
 
 describe("a grant inside a database", () => {
   test("implies CONNECT only if it is new, and to a named role that privileges does not list", async () => {
-    const fake = living({ featureLevel: OLDEST_LEVEL });
-    const old = { old: ["usage"] };
-    expect((await apply(fake, withGrants(old))).changes).not.toEqual([]);
-    fake.state = { ...defined(fake.state, "there is a cluster"), featureLevel: FEATURE_LEVEL };
+    const old = { old: ["usage"] } as const;
+    // Releases before 0.9.0 have stored grants without `impliedConnect`.
+    const orders = { since: 1, schemas: { shop: { privileges: old } } };
+    const fake = living({ spec: { ...stateOf().spec, declared: { revision: 1, databases: { orders } } } });
     expect((await apply(fake, withGrants(old))).changes).toEqual([]);
 
     const more = { ...old, ann: ["usage"], listed: ["usage"], public: ["usage"], revoked: [] };
@@ -111,10 +110,10 @@ test("the list, doctor and the full export name the open databases, or say that 
     ],
     notices: [expect.stringContaining(": managed. ")],
   });
-  fake.hosts["open-databases"] = () => err("it runs 0.8.0");
+  fake.hosts["open-databases"] = () => err("it is busy");
   expect(await answers()).toEqual({
     open: null,
     commands: ["guacamole doctor"],
-    notices: [expect.stringContaining("it runs 0.8.0")],
+    notices: [expect.stringContaining("it is busy")],
   });
 });

@@ -3,7 +3,6 @@
 import { describe, expect, test } from "bun:test";
 import { defined } from "../../../../src/base/assert.ts";
 import { err, ok } from "../../../../src/base/result.ts";
-import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import type { MemberStatus, PostgresStatus } from "../../../../src/cluster/observation.ts";
 import type { LinkStatus } from "../../../../src/cluster/site/link.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
@@ -168,7 +167,7 @@ describe("a linked site", () => {
   async function linked(over: Partial<LinkStatus> = {}): Promise<Fake> {
     const fake = await cluster({ link });
     const status: Partial<MemberStatus> = {
-      link: { heardAgoMs: 10, lagBytes: 0, problem: null, featureLevel: FEATURE_LEVEL, ...over },
+      link: { heardAgoMs: 10, lagBytes: 0, problem: null, ...over },
     };
     fake.local = statusOf(M1, PRIMARY, status);
     return fake;

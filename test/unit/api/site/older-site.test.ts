@@ -64,8 +64,7 @@ describe("a request", () => {
   test.each<[number | undefined, LinkStatus | undefined, number]>([
     [OLDEST_LEVEL - 1, undefined, 409],
     [undefined, REFUSED, 409],
-    // The previous release states no level in requests.
-    [undefined, undefined, 200],
+    [undefined, undefined, 409],
     [OLDEST_LEVEL, REFUSED, 200],
   ])("with the level %p, while the link is %j, gets %d", async (featureLevel, link, status) => {
     const { fake, post } = memberOf(first, link);
@@ -107,13 +106,11 @@ describe("an answer", () => {
 
 describe("a new link", () => {
   const site = describeOwnSite(second);
-  test.each<[string, object, string, boolean]>([
-    ["a low level", { featureLevel: OLDEST_LEVEL - 1 }, "0.9.0", false],
-    ["an older release", {}, "0.7.0", false],
-    ["a site that shares no password", { site: { ...site, sharesPassword: undefined } }, "0.8.0", false],
-    ["the previous release", {}, "0.8.0", true],
-  ])("of %s (%j, %s) is made: %p", async (_name, fields, version, isMade) => {
-    using _otherSite = otherSiteAnswers({ info: { version } });
+  test.each([
+    [undefined, false],
+    [OLDEST_LEVEL - 1, false],
+    [OLDEST_LEVEL, true],
+  ])("of a site with the level %p is made: %p", async (featureLevel, isMade) => {
     const invited = after(stateOf(), {
       kind: "add-link",
       linkId: LINK_ID,
@@ -121,7 +118,7 @@ describe("a new link", () => {
       expiresAtMs: Number.MAX_SAFE_INTEGER,
     });
     const { fake, post } = memberOf(invited);
-    const answer = await post("introduction", { site, isTrial: false, ...fields });
+    const answer = await post("introduction", { site, isTrial: false, featureLevel });
     expect(fake.state?.link?.other !== null).toBe(isMade);
     if (!isMade) expect((await read<ProblemDocument>(answer)).detail).toContain(OLDER_RELEASE_REMEDY);
   });

@@ -75,7 +75,6 @@ describe("the setting", () => {
   test.each([
     ["while it is on", {}],
     ["while it is off", OFF],
-    ["at level 10", { featureLevel: 10 }],
   ])("survives being written back %s", async (_, state) => {
     arrange(LOADED, state);
     const before = member.fake.state?.spec;
@@ -91,19 +90,12 @@ describe("the setting", () => {
     await request(member.fake, "PUT", "/v1/spec", { replication: { holdCancels: true } });
     expect(member.fake.state?.spec.replication).toBeUndefined();
   });
-
-  test("cannot be turned off while the previous release may run", async () => {
-    arrange({}, { featureLevel: 10 });
-    const refused = await request(member.fake, "PATCH", "/v1/topology", { holdCancels: false });
-    expect(await read(refused)).toMatchObject({ code: "feature-level-low" });
-  });
 });
 
 describe("a server without the module", () => {
   test.each<[Partial<MemberStatus>, string, string]>([
     [PENDING, "m1", "restart --pending-only"],
     [FAILED, FAILED.cancelHold.problem, "member restart m1"],
-    [{ supervisor: { release: "0.0.9" } }, "0.0.9", "upgrade show"],
   ])("is warned of, with the reason and the way out: %j", async (status, why, wayOut) => {
     arrange(status);
     const [warning, ...others] = await warnings();
@@ -111,7 +103,7 @@ describe("a server without the module", () => {
     expect(warning?.text).toContain(CANCEL_RISK);
     expect(warning?.text).toContain(why);
     expect(warning?.hint).toContain(wayOut);
-    for (const state of [ASYNC, OFF, { featureLevel: 10 }]) {
+    for (const state of [ASYNC, OFF]) {
       arrange(status, state);
       expect(await warnings()).toEqual([]);
     }

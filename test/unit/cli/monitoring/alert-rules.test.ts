@@ -320,14 +320,6 @@ describe.skipIf(Bun.which("promtool") === null)(
       });
     });
 
-    test("a member of 0.8.0, which names no member, neither doubles a warning nor hides it", () => {
-      const old = { 'guacamole_warning{code="disk-low",severity="warning"}': 1 };
-      const named = { [warningOf("disk-low", "m2")]: 1 };
-      expectFiring([{ all: old }], ["DiskLow"]);
-      expectFiring([{ by: { m1: named, m2: old, m3: old } }], ["DiskLow m2"]);
-      expectFiring([{ all: { ...old, ...named } }], ["DiskLow", "DiskLow m2"]);
-    });
-
     test("warnings of a later release keep their labels and their members", () => {
       const all = { [warningOf("new", "m1")]: 1, [warningOf("new", "m2")]: 1 };
       expectLabels([{ all, labels: spread }], {

@@ -8,7 +8,6 @@ import { describeUnchosenMode } from "../../../../src/api/pooler/describe-modes.
 import type { PoolerDocument } from "../../../../src/api/pooler/pooler-documents.ts";
 import { defined } from "../../../../src/base/assert.ts";
 import { ok } from "../../../../src/base/result.ts";
-import { apply as applyCommand } from "../../../../src/cluster/apply.ts";
 import { TRANSACTION_POOLING_CAVEATS as BREAKS } from "../../../../src/cluster/pooler/mode-notices.ts";
 import {
   isModeChosen,
@@ -21,6 +20,7 @@ import {
 import { resetsConnections } from "../../../../src/cluster/pooler/reset-default.ts";
 import type { DeclaredSpec } from "../../../../src/cluster/roles/declared.ts";
 import { decideFirstMode } from "../../../../src/decision/pooler/first-mode.ts";
+import { migratedForRecovery } from "../../../../src/migration/phases.ts";
 import { regex, wording } from "../../../support/wording/wording.ts";
 import { applyCommands, M1, read, request, stateOf } from "../../api/fixture.ts";
 import { REPORT, setPooler } from "../../api/pooler/pooled.ts";
@@ -60,11 +60,6 @@ const isWarned = () => describeUnchosenMode(state()).length > 0;
 const run = (line: string) => member.guacamole(line.split(" "));
 const set = (words: string) => run(`pooler set --no-wait ${words}`);
 
-function finishUpgrade(): void {
-  const change = { kind: "raise-feature-level", level: 11 } as const;
-  member.fake.state = applyCommand(state(), { id: "finish", atMs: 1, by: "local", change }).state;
-}
-
 function apply(text: string, ...options: readonly string[]) {
   writeFileSync(join(directory, "spec.yaml"), text);
   return member.guacamole(["apply", "-f", join(directory, "spec.yaml"), ...options]);
@@ -89,19 +84,11 @@ test("no warning without poolers, or with a stored session", () => {
   expect(isWarned()).toBe(false);
 });
 
-test("poolers that are older than the reset get it with level 11, unless an operator has turned it off", async () => {
-  for (const [words, resets] of [
-    ["--pool-size 31", true],
-    ["--reset no", false],
-  ] as const) {
-    begin(STORED);
-    member.fake.state = { ...state(), featureLevel: 10, pooledWithoutReset: true };
-    await set(words);
-    expect(resetsConnections(state())).toBe(false);
-    expect((await run("pooler show")).out.replace(/\s+/g, " ")).toContain("pooler set --reset yes");
-    finishUpgrade();
-    expect([resetsConnections(state()), state().pooledWithoutReset]).toEqual([resets, undefined]);
-  }
+test("the reset is on unless an operator turns it off", async () => {
+  expect(resetsConnections(state())).toBe(true);
+  await set("--reset no");
+  expect(resetsConnections(state())).toBe(false);
+  expect((await run("pooler show")).out.replace(/\s+/g, " ")).toContain("pooler set --reset yes");
   expect((await set("--reset yes")).err).toContain(wording("set-ends-with-its-transaction"));
   expect(stored()).toEqual(STORED);
 });
@@ -116,12 +103,12 @@ test.each<[string, PoolerSpec | null, boolean, PoolerSpec]>([
   ["sizes, without poolers", STORED, false, SESSION],
   ["a choice, without poolers", CHOSEN, false, CHOSEN],
   ["session pooling, with poolers", SESSION, true, SESSION],
-])("level 11 stores a mode for %s", (_, before, hasPoolers, after) => {
+])("the migration stores a mode for %s", (_, before, hasPoolers, after) => {
   begin(before);
   member.fake.state = { ...state(), featureLevel: 10, ...(hasPoolers ? {} : { members: stateOf().members }) };
   const { generation } = state();
   expect(stored().mode).toBe(before?.mode ?? "transaction");
-  finishUpgrade();
+  member.fake.state = migratedForRecovery(state(), { id: "migration", atMs: 1 });
   expect(state().spec.pooler).toEqual(after);
   expect<number>(state().generation).toBe(generation + (Bun.deepEquals(before, after) ? 0 : 1));
   expect(isWarned()).toBe(!isModeChosen(after));
@@ -139,7 +126,7 @@ test.each(["pooler: null", "pooler: {}", "pooler: { poolSize: 20 }", "pooler: { 
   },
 );
 
-test("an export of the previous release ends session pooling only with isModeChosen", async () => {
+test("an export of 0.8.0 ends session pooling only with isModeChosen", async () => {
   begin(SESSION);
   for (const options of [["--dry-run"], []]) {
     const { code, err } = await apply(EXPORTED, ...options);
@@ -285,8 +272,7 @@ test("a host's first mode changes neither poolers that run, nor a choice", () =>
   });
   expect(decideFirstMode(state(), "session").reason).toBe("poolers-run");
   const inherited = { ...fresh, spec: { ...fresh.spec, pooler: STORED } };
-  const reasonAt = (featureLevel: number) => decideFirstMode({ ...inherited, featureLevel }).reason;
-  expect([reasonAt(10), reasonAt(11)]).toEqual(["first-pooler", "stored"]);
+  expect(decideFirstMode(inherited).reason).toBe("stored");
   const chosen = { ...fresh.spec, pooler: { ...STORED, isChosen: true } } as const;
   expect(decideFirstMode({ ...fresh, spec: chosen }, "session").reason).toBe("chosen");
 });

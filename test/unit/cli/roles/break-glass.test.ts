@@ -52,7 +52,7 @@ async function requestOfAnother(): Promise<string> {
 }
 
 test("a request whose login does not work fails with the cause, and stays", async () => {
-  reportOnPrimary({ breakGlass: { grants: [], problem: "the disk is full" } });
+  reportOnPrimary({ breakGlass: { grants: [], problem: "the disk is full", database: "postgres" } });
   const { code, out, err } = await member.guacamole(request);
   expect([code, ends()]).toEqual([5, [null]]);
   expect(out).toContain("password  ");

@@ -33,7 +33,7 @@ const NEEDS: HandoverRequirements = {
 };
 const VALID = { memberEndsAtMs: 9, apiEndsAtMs: 9, authorityEndsAtMs: 9, problems: [] };
 const TAKEN = { state: "ready", why: "it has taken a file" } as const;
-const PUSHED = { archive: TAKEN, hasFile: true, usesPush: true };
+const PUSHED = { archive: TAKEN, hasFile: true };
 
 interface Given {
   readonly needs?: Partial<HandoverRequirements>;
@@ -178,11 +178,7 @@ test.each<[string, Given, string]>([
     { storage: { archive: TAKEN }, state: { ...second, link: null } },
     "untried",
   ],
-  [
-    "the writer has not found the file",
-    { storage: PUSHED, theirs: ok({ hasFile: false, usesPush: true }) },
-    "ready",
-  ],
+  ["the writer has not found the file", { storage: PUSHED, theirs: ok({ hasFile: false }) }, "ready"],
 ])("the check for a shared archive has its line if %s", (_, given, state) => {
   const checks = readinessChecksOf(viewOf({ needs: { hasArchive: true }, ...given }));
   expect(checks.find(({ subject }) => subject === "separate-archive")?.state).toBe(state as never);

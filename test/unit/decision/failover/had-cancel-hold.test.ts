@@ -1,7 +1,6 @@
 import { expect, test } from "bun:test";
 import { apply } from "../../../../src/cluster/apply.ts";
 import { withProof } from "../../../../src/cluster/failover/held-cancels.ts";
-import { isUnderstoodByAll } from "../../../../src/cluster/feature-level.ts";
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import {
@@ -23,29 +22,23 @@ const withModule = (isLoaded: boolean, postgres: Seen["postgres"] = primary(1, [
 });
 
 /** Returns what the history records of the module when the lost m1 is replaced. */
-function recordedOf(m1: Seen | null, extra: Partial<ClusterView> = {}, featureLevel = 11) {
+function recordedOf(m1: Seen | null, extra: Partial<ClusterView> = {}) {
   const command = { id: "fence", atMs: 1, by: "leader" };
   const change = { kind: "fence", epoch: epoch(1), reason: "member-lost", preferredId: null } as const;
-  const state =
-    apply({ ...clusterState(), featureLevel }, { ...command, change }).state ?? expect.unreachable();
+  const state = apply(clusterState(), { ...command, change }).state ?? expect.unreachable();
   const pledged = { postgres: pledgedStandby(100), promises: { pledgedEpoch: epoch(1) } };
   const seen = { ...(m1 && { m1 }), m2: pledged, m3: pledged };
   const decision = decideCluster(clusterView(state, seen, { fenceSinceMs: 0, ...extra }));
   if (decision.kind !== "propose") return expect.unreachable(decision.reason);
-  expect(isUnderstoodByAll(state, decision.change)).toBe(true);
-  expect(isUnderstoodByAll({ featureLevel: 10 }, decision.change)).toBe(
-    !("hadCancelHold" in decision.change),
-  );
   const record = apply(state, { ...command, id: "appoint", change: decision.change }).state?.failovers?.[0];
   expect(record?.to).toBeString();
   return record?.hadCancelHold;
 }
 
-test("a failover records the module only if the old primary was seen with it, and from level 11 on", () => {
+test("a failover records the module only if the old primary was seen with it", () => {
   expect(recordedOf(withModule(true))).toBe(true);
   expect(recordedOf(withModule(false))).toBeUndefined();
   expect(recordedOf(null)).toBeUndefined();
-  expect(recordedOf(withModule(true), {}, 10)).toBeUndefined();
 });
 
 test("a server that was started after the primary's failure says nothing about the primary", () => {

@@ -3,7 +3,6 @@
 import { expect, test } from "bun:test";
 import type { Lsn } from "../../../../src/base/lsn.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
-import { isUnderstoodByAll } from "../../../../src/cluster/feature-level.ts";
 import type { EpochState } from "../../../../src/cluster/safety/epoch-state.ts";
 import { LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
 import type { ClusterSpec } from "../../../../src/cluster/spec/spec.ts";
@@ -119,11 +118,4 @@ test("the fence records the primary's position, so that a leader which has not s
   if (decision.kind !== "propose") expect.unreachable();
   const fenced = apply(state, { id: "c", atMs: 0, by: "leader", change: decision.change }).state?.reign ?? {};
   expect(outcome(ASYNC, fenced, 100, null)).toBe("too-far-behind");
-  expect(isUnderstoodByAll({ featureLevel: 10 }, decision.change)).toBe(false);
-  const beforeUpgrade = decideCluster(
-    clusterView({ ...state, featureLevel: 10 }, seen, { primaryLsn: lsn(111) }),
-  );
-  expect(
-    beforeUpgrade.kind === "propose" && isUnderstoodByAll({ featureLevel: 10 }, beforeUpgrade.change),
-  ).toBe(true);
 });

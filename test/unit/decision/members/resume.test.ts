@@ -146,20 +146,20 @@ describe("the leader", () => {
     expect(lossOf("boot-m1", seen)).toBeUndefined();
   });
 
-  test("records where the checkpoint ends, if the files show that and all members know the field", () => {
-    const recorded = (featureLevel: number, m1: Seen) => {
-      const state = stateWith(undefined, { featureLevel });
+  test("records where the checkpoint ends, if the files show that", () => {
+    const recorded = (m1: Seen) => {
+      const state = stateWith();
       const decision = decideCluster(clusterView(state, { ...ALL, m1, m2: at(100) }));
       if (decision.kind !== "propose") throw new Error(decision.reason);
       return apply(state, command("a", decision.change)).state?.reign?.resume;
     };
-    expect(recorded(11, ended())).toMatchObject({ fromLsn: 200, endLsn: 320 });
+    expect(recorded(ended())).toMatchObject({ fromLsn: 200, endLsn: 320 });
     const unread = ended({
       ...JUST_STARTED,
       reach: { timeline: timeline(2), lsn: lsn(8192), wholeLsn: lsn(90) },
     });
-    for (const resume of [recorded(10, ended()), recorded(11, unread)])
-      expect([resume?.fromLsn, resume?.endLsn]).toEqual([lsn(200), undefined]);
+    const resume = recorded(unread);
+    expect([resume?.fromLsn, resume?.endLsn]).toEqual([lsn(200), undefined]);
   });
 
   test.each<[string, Seen]>([

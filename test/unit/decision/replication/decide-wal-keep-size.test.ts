@@ -245,7 +245,6 @@ describe("wal_keep_size", () => {
       usedBytes: (wal + other) * MB,
       walBytes: wal * MB,
       isShared: false,
-      canTrim: true,
       ...given.room,
     };
     const distance: MemberLag = {

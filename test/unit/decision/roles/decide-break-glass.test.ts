@@ -109,7 +109,7 @@ describe("a member with a break-glass grant", () => {
 });
 
 describe("the leader records the end of a grant", () => {
-  const status = (held: SupervisedGrantStatus) => ({ grants: [held], problem: null });
+  const status = (held: SupervisedGrantStatus) => ({ grants: [held], problem: null, database: "postgres" });
 
   test("by its wall clock, or when the primary's host reports it", () => {
     const expired = { kind: "end-break-glass", grantId: "g1", why: "expired" } as const;

@@ -32,9 +32,9 @@ test("the file of a trial is found on the same storage only, by its contents, an
   const [own, other, alias] = [made("own"), made("other"), join(root, "alias")];
   symlinkSync(own, alias);
   expect(await run("write", copyTo(own))).toMatchObject({ archive: { state: "ready" }, hasFile: true });
-  expect(await run("seek", copyTo(alias))).toEqual({ hasFile: true, usesPush: true });
-  expect(await run("seek", copyTo(other))).toEqual({ hasFile: false, usesPush: true });
-  expect(await run("seek", copyTo(alias), { nonce: "two" })).toEqual({ hasFile: false, usesPush: true });
+  expect(await run("seek", copyTo(alias))).toEqual({ hasFile: true });
+  expect(await run("seek", copyTo(other))).toEqual({ hasFile: false });
+  expect(await run("seek", copyTo(alias), { nonce: "two" })).toEqual({ hasFile: false });
   await run("remove", "");
   expect(readdirSync(own)).toEqual([]);
 });

@@ -33,7 +33,7 @@
   ansible.builtin.command: runuser -u postgres -- guacamole upgrade migrate --check
   register: guacamole_migration
   changed_when: false
-  # Any other failure is for the later steps to report. The previous release does not know the command.
+  # Any other failure is for the later steps to report.
   failed_when: guacamole_migration.rc == 3
   when: guacamole_present.content is defined and not guacamole_was_member and not ansible_check_mode
 

@@ -31,17 +31,17 @@
       when: not guacamole_was_bare
 
     # The package would refuse too, but only when its host's turn has come.
-    - name: Refuse a cluster from before 0.8.0, unless it is to run that release
+    - name: Refuse a cluster from before 0.9.0, unless it is to run an earlier release
       ansible.builtin.fail:
         msg: >-
-          This cluster has not finished an upgrade to 0.8.0. Nothing was changed. Either run the role with the package of 0.8.0 and then
-          'guacamole upgrade finish', or stop guacamole and PostgreSQL on all hosts, install the new package, and run
+          This cluster has not finished an upgrade to 0.9.0. Nothing was changed. Either run the role with the package of each release up
+          to 0.9.0 and then 'guacamole upgrade finish', or stop guacamole and PostgreSQL on all hosts, install the new package, and run
           'guacamole upgrade migrate' on each.
       when:
         - not guacamole_was_bare
         - guacamole_installed.results[1].rc == 0
-        - (guacamole_installed.results[1].stdout | from_json).featureLevel < 10
-        - "'0.8.' not in guacamole_wanted_release"
+        - (guacamole_installed.results[1].stdout | from_json).featureLevel < 11
+        - guacamole_wanted_release is not search('(?<![0-9.])0[.][89][.]')
 
     - name: Require the files that are to be copied
       ansible.builtin.fail:
