@@ -19,6 +19,12 @@ const UpgradeSchema = t.Object(
       description:
         "When the upgrade finishes: every member is upgraded, and a downgrade is possible until then. Null: no upgrade is pending, or not every member is upgraded",
     }),
+    restartPendingOn: t.Optional(
+      t.Array(t.String(), {
+        description:
+          "The members that report a pending restart of PostgreSQL, which an upgrade never carries out. Absent: none",
+      }),
+    ),
   },
   { title: "Upgrade" },
 );
@@ -51,6 +57,9 @@ export const upgradeRoutes = [
 
 function describeUpgrade(snapshot: ClusterSnapshot): UpgradeDocument {
   const upgrade = finishableUpgradeOf(snapshot);
+  const restartPendingOn = snapshot.state.members
+    .filter(({ id }) => (statusIfReachable(snapshot, id)?.pendingRestart ?? []).length > 0)
+    .map(({ name }) => name);
   return {
     members: snapshot.state.members.map(({ id, name }) => {
       const status = statusIfReachable(snapshot, id);
@@ -58,6 +67,7 @@ function describeUpgrade(snapshot: ClusterSnapshot): UpgradeDocument {
     }),
     featureLevel: snapshot.state.featureLevel,
     finishesAt: upgrade === null ? null : toInstant(upgrade.finishesAtMs),
+    ...(restartPendingOn.length > 0 && { restartPendingOn }),
   };
 }
 

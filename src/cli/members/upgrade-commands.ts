@@ -42,11 +42,15 @@ export function upgradeCommand(ports: CliPorts) {
     .addCommand(migrateCommand(ports));
 }
 
-function renderUpgrade({ members, finishesAt }: UpgradeDocument): string {
+function renderUpgrade({ members, finishesAt, restartPendingOn }: UpgradeDocument): string {
   const rows = members.map(({ name, release }) => [name, release ?? "not known"]);
   const note =
     finishesAt === null
       ? ""
       : `\nA downgrade is possible until ${finishesAt}. 'guacamole upgrade finish' ends that now.\n`;
-  return `${renderTable(["member", "release"], rows)}${withoutControls(note)}`;
+  const restartNote =
+    restartPendingOn === undefined
+      ? ""
+      : `\nPostgreSQL still needs a restart on ${restartPendingOn.join(", ")}. 'guacamole config diff' says what for, and 'guacamole restart --pending-only' restarts one member at a time.\n`;
+  return `${renderTable(["member", "release"], rows)}${withoutControls(note + restartNote)}`;
 }

@@ -37,3 +37,19 @@ test("guacamole upgrade shows the releases and until when a downgrade is possibl
   expect(await member.guacamole(["upgrade", "finish"])).toMatchObject({ code: 3 });
   await member.close();
 });
+
+test.each([
+  [["shared_preload_libraries"], ["PostgreSQL still needs a restart on m2, m3."]],
+  [[], []],
+])("finish names the members that report a pending restart for %j", async (pendingRestart, said) => {
+  const member = await startFakeMember();
+  member.fake.state = stateOf({ featureLevel: FEATURE_LEVEL - 1 });
+  applyCommands(member.fake);
+  member.fake.local = statusOf(M1, PRIMARY, { upgradedAtMs: 0 });
+  member.fake.observations = new Map(
+    [M2, M3].map((id) => [id, observed(statusOf(id, STANDBY, { upgradedAtMs: 0, pendingRestart }))] as const),
+  );
+  const { code, out } = await member.guacamole(["upgrade", "finish"]);
+  await member.close();
+  expect([code, [...(out.match(/PostgreSQL still needs[^.]*\./) ?? [])]]).toEqual([0, said]);
+});
