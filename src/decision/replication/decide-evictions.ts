@@ -96,8 +96,7 @@ export function memberRefusedForCapacity(
 
 function connectionNeedOf(state: ClusterState, status: MemberStatus): Omit<ConnectionNeed, "member"> | null {
   const { memberId, reason, detail, obstacles, postgres } = status;
-  if (NO_WAL_SENDER_ERROR.test(detail ?? ""))
-    return { count: SENDERS_PER_CLONE, name: "guacamole_clone" };
+  if (NO_WAL_SENDER_ERROR.test(detail ?? "")) return { count: SENDERS_PER_CLONE, name: "guacamole_clone" };
   if (obstacles?.upstream !== undefined)
     return NO_WAL_SENDER_ERROR.test(obstacles.upstream.why) ? { count: 1, name: null } : null;
   // A synchronous standby that is still connecting claims a WAL sender in advance. It would take seconds to
