@@ -106,6 +106,7 @@ export function postgresOf(name: string, clock: CountingClock): MemberPostgres {
   const { synchronous, ancestors, ...seen } = PRIMARY_SEEN;
   const look: SupervisorReport = {
     ...EMPTY_REPORT,
+    cancelHold: { isLoaded: true },
     dataDirectory: {
       ...CONSISTENT_DATA,
       clusterId: STATE.clusterId,

@@ -73,6 +73,8 @@ for (const release of chosenReleases(RELEASES)) {
   const passwords = new Map(Object.keys(ROLES).map((name) => [name, `first-of-${name}`]));
   const files = { original: "", exported: "" };
   const isRolled = release.featureLevel >= OLDEST_LEVEL;
+  // Later releases refuse to forget a rotation whose logins still work.
+  const canForget = release.featureLevel <= RELEASE_0_8_0.featureLevel;
 
   async function rotate(life: ClusterLife, role: string, overlapSeconds: number): Promise<void> {
     const password = `password-${crypto.randomUUID()}`;
@@ -116,7 +118,7 @@ for (const release of chosenReleases(RELEASES)) {
         for (const role of ["ended", "twice"]) await rotate(life, role, 0);
         for (const role of ["overlapping", "twice", "expiring", "unmarked", "forgotten", "locked"])
           await rotate(life, role, 86_400);
-        await commandOf(release, life, "role", "overlap", "forgotten", "--forget");
+        if (canForget) await commandOf(release, life, "role", "overlap", "forgotten", "--forget");
         await commandOf(release, life, "role", "set", "locked", "--no-login");
         files.exported = writeFile(life, "exported.yaml", await commandOf(release, life, "spec", "export"));
         await expectOpen(
@@ -152,6 +154,7 @@ for (const release of chosenReleases(RELEASES)) {
         await expectOpen(life, UNLOCKED);
       });
 
+      if (!canForget) return;
       part("get a password without an expiry after a forgotten rotation", async (life) => {
         await rotate(life, "forgotten", 86_400);
         await expectOpen(life, UNLOCKED);
