@@ -4,7 +4,7 @@
  */
 
 import type { BackupTool } from "../cluster/backup/backup-tool.ts";
-import type { RemainingClients, SessionsToEnd } from "../cluster/failover/closed-server.ts";
+import type { LeavingClients, SessionsToEnd } from "../cluster/failover/closed-server.ts";
 import type { HooksStatus } from "../cluster/failover/hooks-status.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import type { DiskStatus } from "../cluster/observation.ts";
@@ -75,8 +75,10 @@ export interface ProbePort {
    * terminated session, and with null if a paused replay was resumed.
    */
   unblockReplay(deadlineMs: number, onUnblocked: (session: string | null) => void): Promise<void>;
-  /** Terminates the client sessions on a primary that has become read-only, except those that may have a commit. */
-  terminateClients(deadlineMs: number): Promise<RemainingClients>;
+  /** Lists the sessions that must leave a primary that has become read-only. */
+  leavingClients(deadlineMs: number): Promise<LeavingClients>;
+  /** Terminates those of these sessions that have nothing to commit. */
+  terminateReaders(pids: readonly number[], deadlineMs: number): Promise<void>;
   /** Sorts the sessions of a closed server for their termination. The holder of a catalog lock is never spared. */
   sessionsToEnd(lockHolderPid: number | null, deadlineMs: number): Promise<SessionsToEnd>;
   /** Terminates the given WAL senders. If this method is absent, they are left to exit by themselves. */

@@ -34,7 +34,6 @@ import {
 import { decidePrimary } from "./decide-primary.ts";
 import { effectiveDelayOf, followingSettings, primarySettings, standbySettings } from "./desired-settings.ts";
 import { decideAwaitedReplay } from "./failover/awaited-replay.ts";
-import { lacksModule } from "./failover/closed-server.ts";
 import {
   awaitOperatorIfDataUnknown,
   keptTimelineOf,
@@ -66,6 +65,7 @@ import type { Reason } from "./reasons.ts";
 import { decideBlockedReplay, isReplayBlocked } from "./replication/blocked-replay.ts";
 import { decideAbortBackupClone } from "./replication/clone-from-backup.ts";
 import { CLONE_REASONS } from "./replication/clone-reasons.ts";
+import { mayCommitsWait } from "./replication/failed-copies.ts";
 import { decideLowLimits } from "./replication/low-limits.ts";
 import { missingWalOf } from "./replication/missing-wal.ts";
 import {
@@ -229,9 +229,7 @@ function decideStart(view: MemberView): Plan {
   if (resume !== null) return resume;
   if (!isAwaitingOperator && mayHinderFailover(view, reign)) return wait("waiting-for-primary");
   const isFollower = reign.primaryId !== view.selfId && reign.fence === null;
-  // A closed server without the module would keep clients from the new primary while it waits for its rewind.
-  const wouldBlockClients = isFollower && lacksModule(view) && standbySettings(view, null).isClosed === true;
-  if (wouldBlockClients && !isPrimaryReadyAsCopySource(view, reign)) return wait("waiting-for-primary");
+  if (isFollower && !isAwaitingOperator && wouldWaitClosed(view, reign)) return wait("waiting-for-primary");
   const isBeyondRepair = view.isDamaged === true && view.failedStarts >= FAILED_STARTS_MAX;
   if (isBeyondRepair && isFollower && isPrimaryReadyAsCopySource(view, reign)) {
     const why = `${CLONE_REASONS.failedStarts} ${view.failedStarts} times while it started`;
@@ -327,6 +325,16 @@ function decideStarting(view: MemberView, postgres: StartingStatus): Plan {
     view,
     `${CLONE_REASONS.timelineGone} ${formatLsn(lsn)} of timeline ${timeline}, which no longer exists`,
   );
+}
+
+/**
+ * Checks whether a former primary would only run closed for now, beside a successor that serves without it. Some
+ * drivers do not go on from a closed server to their next host, so it starts once its rewind can follow at once.
+ */
+function wouldWaitClosed(view: MemberView, reign: EpochState): boolean {
+  if (view.state.following != null || isRecoveredWithoutPrimary(view, reign)) return false;
+  const isClosed = standbySettings(view, null).isClosed === true;
+  return isClosed && !isPrimaryReadyAsCopySource(view, reign) && !mayCommitsWait(view);
 }
 
 /** How long a crashed primary delays its start in favour of its successor's promotion. */

@@ -2,7 +2,7 @@ import type { PrimaryStatus } from "../cluster/observation.ts";
 import type { EpochState } from "../cluster/safety/epoch-state.ts";
 import { desiredSynchronousStandbyNames, isWritable } from "../cluster/safety/writable.ts";
 import { primarySettings } from "./desired-settings.ts";
-import { decideClosing } from "./failover/closed-server.ts";
+import { decideDeadlock, decideIsolatedStop } from "./failover/closed-server.ts";
 import { settingsIfCutOff } from "./failover/cut-off.ts";
 import type { MemberView } from "./member-view.ts";
 import { isEpochSettled } from "./members/decide-stopped-member.ts";
@@ -22,7 +22,10 @@ export function decidePrimary(view: MemberView, postgres: PrimaryStatus): Plan {
   if (switchoverPlan !== null) return switchoverPlan;
   const writableSettings = primarySettings(view);
   const settings = settingsIfCutOff(view, writableSettings);
-  const closing = decideClosing(view, reign, postgres, settings, settings !== writableSettings);
+  const closing =
+    settings === writableSettings
+      ? decideDeadlock(view, reign, postgres, settings)
+      : decideIsolatedStop(view, reign, settings);
   if (closing !== null) return closing;
   const areSyncStandbysInEffect = postgres.synchronous.names === desiredSynchronousStandbyNames(view.state);
   if (!isConfigured(view, settings) || !areSyncStandbysInEffect)

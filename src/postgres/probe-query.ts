@@ -275,26 +275,30 @@ export const UNBLOCK_REPLAY_QUERY = `
   UNION ALL SELECT NULL FROM resumed`;
 
 /**
- * Terminates the sessions of clients that must find another primary, after the last reload has made this
- * primary read-only. These are all sessions that started before the reload, because even an idle one would
- * answer its next statement with old rows.
+ * A condition on a row of `pg_stat_activity`: the session may reach its commit before a signal reaches it, or has
+ * done so. Its termination would then make that commit visible. A lock can come free at any moment.
+ */
+const MAY_COMMIT =
+  "coalesce(backend_xid IS NOT NULL OR wait_event = 'SyncRep' OR wait_event_type = 'Lock', false)";
+
+/**
+ * Lists the sessions of clients that must find another primary, after the last reload has made this primary
+ * read-only, in one row of the type `LeavingClients`. These are all sessions that started before the reload, because
+ * even an idle one would answer its next statement with old rows.
  *
  * A Service or a DNS name may lead those clients straight back, until it has followed the failover. So a session
  * that starts within 30 s of the reload lasts only 3 s, unless it is a pooler's, which sends its own clients away.
- * A later session is taken to want this server, and is terminated only if it commits.
+ * A later session is taken to want this server, and must leave only if it writes.
  *
- * Terminating a session whose commit waits for a standby would make that commit visible. So such sessions are
- * spared, together with those that have written and may commit before their signal arrives. The query returns one
- * row of the type `RemainingClients`. The server counts as crowded once three quarters of a connection limit stay
- * in use, because libpq tries no other host after "too many connections".
+ * The server counts as crowded once three quarters of a connection limit stay in use, because libpq tries no other
+ * host after "too many connections".
  *
- * The sessions that administer this host are never terminated: the superuser and the replication role on the
- * Unix socket, and break-glass access. Neither are standbys, which are not a `client backend`.
+ * The sessions that administer this host stay: the superuser and the replication role on the Unix socket, and
+ * break-glass access. So do standbys, which are not a `client backend`.
  */
-export const TERMINATE_CLIENTS_QUERY = `
+export const LEAVING_CLIENTS_QUERY = `
   WITH clients AS MATERIALIZED (
-    SELECT pid, backend_start < pg_conf_load_time() AS is_earlier,
-      wait_event IS NOT DISTINCT FROM 'SyncRep' OR backend_xid IS NOT NULL AND wait_event_type IS DISTINCT FROM 'Lock' AS may_commit,
+    SELECT pid, ${MAY_COMMIT} AS may_commit, backend_start < pg_conf_load_time() AS is_earlier,
       backend_start < least(pg_conf_load_time() + interval '30 s', now() - interval '3 s')
         AND NOT starts_with(coalesce(client_dn, ''), '/CN=${POOLER_ROLE}/') AS may_be_misrouted,
       0.75 <= greatest(
@@ -306,16 +310,16 @@ export const TERMINATE_CLIENTS_QUERY = `
     WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()
       AND NOT (client_addr IS NULL AND (rolsuper OR rolname = '${REPLICATION_ROLE}'))
       AND NOT starts_with(coalesce(rolname, ''), '${BREAK_GLASS_PREFIX}')
-  ), spared AS MATERIALIZED (
-    SELECT pid, is_crowded FROM clients WHERE CASE
-      WHEN may_commit THEN true
-      WHEN is_earlier OR may_be_misrouted THEN pg_terminate_backend(pid) IS NULL
-    END
   )
-  SELECT coalesce(json_agg(pid), '[]') AS pids,
-    coalesce(bool_or(is_crowded), false) AND NOT EXISTS (SELECT FROM clients WHERE is_earlier AND NOT may_commit) AS "isCrowded",
-    current_setting('guacamole.redirects', true) IS NOT DISTINCT FROM 'on' AS "canRedirect"
-  FROM spared`;
+  SELECT coalesce(json_agg(pid) FILTER (WHERE may_commit OR is_earlier OR may_be_misrouted), '[]') AS pids,
+    coalesce(json_agg(pid) FILTER (WHERE may_commit), '[]') AS "committingPids",
+    coalesce(bool_or(may_commit AND is_crowded) AND NOT bool_or(is_earlier AND NOT may_commit), false) AS "isCrowded"
+  FROM clients`;
+
+/** Terminates those of the sessions in the JSON list `$1` that have nothing to commit. */
+export const TERMINATE_READERS_QUERY = `
+  SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+  WHERE pid IN (SELECT json_array_elements_text($1::text::json)::int) AND NOT ${MAY_COMMIT}`;
 
 /**
  * Selects sessions: either by the common names of the members' certificates with which they logged in, or by

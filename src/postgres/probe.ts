@@ -11,7 +11,7 @@ import type postgres from "postgres";
 import type { Lsn } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { WalEnd, WalPreparation } from "../cluster/backup/backup.ts";
-import type { RemainingClients, SessionsToEnd } from "../cluster/failover/closed-server.ts";
+import type { LeavingClients, SessionsToEnd } from "../cluster/failover/closed-server.ts";
 import type { ServerSettings } from "../cluster/parameters/server-settings.ts";
 import type {
   ChangeIndicators,
@@ -54,9 +54,10 @@ import {
   CONNECTION_CHECK_QUERY,
   type ConnectionCheckRow,
   LEAVE_DATABASE_QUERY,
+  LEAVING_CLIENTS_QUERY,
   REPLICATION_ROLE_STATEMENTS,
   type SessionSelector,
-  TERMINATE_CLIENTS_QUERY,
+  TERMINATE_READERS_QUERY,
   terminateSessionsQuery,
 } from "./probe-query.ts";
 import {
@@ -368,12 +369,14 @@ export class Probe {
     );
   }
 
-  /**
-   * Terminates the sessions of clients on a primary that has become read-only, except those that may have a
-   * commit. Rejects if the deadline passes.
-   */
-  terminateClients(deadlineMs: number): Promise<RemainingClients> {
-    return this.#queryRow(TERMINATE_CLIENTS_QUERY, [], deadlineMs);
+  /** Lists the sessions that must leave a primary that has become read-only. Rejects if the deadline passes. */
+  leavingClients(deadlineMs: number): Promise<LeavingClients> {
+    return this.#queryRow(LEAVING_CLIENTS_QUERY, [], deadlineMs);
+  }
+
+  /** Terminates those of these sessions that have nothing to commit. Rejects if the deadline passes. */
+  async terminateReaders(pids: readonly number[], deadlineMs: number): Promise<void> {
+    await this.#query(TERMINATE_READERS_QUERY, [JSON.stringify(pids)], deadlineMs);
   }
 
   /**

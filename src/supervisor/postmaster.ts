@@ -450,15 +450,15 @@ export class Postmaster {
 
   /**
    * Closes the client connections of these backends, and leaves their processes running.
-   * @returns false if the host does not allow that for one of them.
+   * @returns the backends for which the host does not allow that.
    */
-  disconnectClients(pids: readonly number[]): boolean {
+  disconnectClients(pids: readonly number[]): readonly number[] {
     const postmaster = this.#running?.own ?? null;
-    if (postmaster === null) return true;
+    if (postmaster === null) return [];
     const isBackend = (pid: number) =>
       pid !== postmaster.pid && postgresIn(postmaster.directory, pid) !== null;
     // A backend that exits meanwhile has no connection to close, and is no failure.
-    return pids.filter((pid) => isBackend(pid) && !closeConnectionsOf(pid) && isBackend(pid)).length === 0;
+    return pids.filter((pid) => isBackend(pid) && !closeConnectionsOf(pid) && isBackend(pid));
   }
 
   /** Terminates the clients' sessions in an order in which none sees another one's waiting commit. */

@@ -2,13 +2,12 @@
  * Disconnects the clients of a primary that is cut off. This runs at each check, independently of the
  * member's plans, because a read-only session can still begin a transaction that writes.
  *
- * If a session that waits for synchronous standbys is terminated, PostgreSQL makes its commit visible. So for
- * such a session only the connection is closed: the client goes elsewhere, and the backend process keeps
- * waiting. Where that is not enough, the member's next plan closes the server (`decision/failover/closed-server.ts`).
+ * If a session that waits for synchronous standbys is terminated, PostgreSQL makes its commit visible. So the
+ * connections are closed first, after which no session begins anything new, and a session with a commit keeps
+ * waiting. Where that is not enough, the member's next plan stops the server (`decision/failover/closed-server.ts`).
  */
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
-import type { MemberView } from "../../decision/member-view.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import type { LocalPostgres } from "../ports.ts";
 
@@ -19,9 +18,9 @@ export class ClientDisconnector {
   readonly #log: Log;
   readonly #onStuck: () => void;
   #isRunning = false;
-  /** The process ids of the waiting sessions whose connections are already closed. */
-  #closedPids: readonly number[] = [];
-  #stuckClients: MemberView["stuckClients"];
+  /** The process ids of the remaining sessions whose connections are already closed. */
+  #closedPids: ReadonlySet<number> = new Set();
+  #hasStuckClients = false;
 
   /** @param onStuck is called when clients are found that only the termination of a waiting commit can free. */
   constructor(local: LocalPostgres, log: Log, onStuck: () => void) {
@@ -30,26 +29,27 @@ export class ClientDisconnector {
     this.#onStuck = onStuck;
   }
 
-  get stuckClients(): MemberView["stuckClients"] {
-    return this.#stuckClients;
+  get hasStuckClients(): boolean {
+    return this.#hasStuckClients;
   }
 
-  /** Forgets the sessions, because they were terminated, or the primary is not cut off any more. */
+  /** Forgets the sessions, because the server is no isolated primary any more. */
   forget(): void {
-    this.#closedPids = [];
-    this.#stuckClients = undefined;
+    this.#closedPids = new Set();
+    this.#hasStuckClients = false;
   }
 
   /** Disconnects the clients. It never rejects, and after a failure the next check tries again. */
   async sendAway(): Promise<void> {
-    if (this.#isRunning || this.#stuckClients !== undefined) return;
+    if (this.#isRunning || this.#hasStuckClients) return;
     this.#isRunning = true;
     try {
-      const { pids, isCrowded, canRedirect } = await this.#local.probe.terminateClients(DEADLINE_MS);
-      if (isCrowded || !(await this.#closeConnections(pids))) {
-        this.#stuckClients = { canRedirect };
-        this.#onStuck();
-      }
+      const { probe } = this.#local;
+      const { pids, committingPids, isCrowded } = await probe.leavingClients(DEADLINE_MS);
+      await this.#closeConnections(new Set(pids));
+      this.#hasStuckClients = isCrowded || committingPids.some((pid) => !this.#closedPids.has(pid));
+      if (this.#hasStuckClients) this.#onStuck();
+      else if (pids.length > committingPids.length) await probe.terminateReaders(pids, DEADLINE_MS);
     } catch (error) {
       this.#log.warn("member.hang-up-failed", { what: "clients", error: messageOf(error) });
     } finally {
@@ -57,16 +57,11 @@ export class ClientDisconnector {
     }
   }
 
-  /** Returns false if the host does not allow closing one of these connections. */
-  async #closeConnections(waitingPids: readonly number[]): Promise<boolean> {
-    const pids = waitingPids.filter((pid) => !this.#closedPids.includes(pid));
-    if (pids.length > 0) {
-      const { isAnyConnected } = await ask(this.#local.supervisor, { kind: "disconnect-clients", pids });
-      if (isAnyConnected === true) return false;
-      const why = "their commits wait on an isolated primary";
-      this.#log.info("member.hung-up", { what: "clients", why, count: pids.length });
-    }
-    this.#closedPids = waitingPids;
-    return true;
+  async #closeConnections(leaving: ReadonlySet<number>): Promise<void> {
+    const pids = [...leaving.difference(this.#closedPids)];
+    if (pids.length === 0) return;
+    const { connectedPids = [] } = await ask(this.#local.supervisor, { kind: "disconnect-clients", pids });
+    this.#closedPids = leaving.difference(new Set(connectedPids));
+    this.#log.info("member.hung-up", { what: "clients", why: "the primary is isolated", count: pids.length });
   }
 }

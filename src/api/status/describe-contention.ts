@@ -42,7 +42,7 @@ export function describeResourceContention(snapshot: ClusterSnapshot): Warning[]
     warnings.push({
       code: "connections-low",
       member,
-      text: `Nearly all ${connections.allowed} connections that are not reserved are in use on ${member}. A former primary whose pg_rewind gets no connection is cloned instead, which takes longer.`,
+      text: `Nearly all ${connections.allowed} connections that are not reserved are in use on ${member}. A former primary whose pg_rewind gets no connection is cloned instead, which takes longer and needs more disk space.`,
       hint: adviseOnSessions(snapshot, id, "max_connections"),
     });
   return warnings;

@@ -42,6 +42,8 @@ export interface CopyProblem {
    * operation started. Absent if a source is left to try, or if no operator has requested the copy.
    */
   readonly failsOperationId?: string;
+  /** True if the primary refuses the member's rewind, and the clone that was to replace it has failed too. */
+  readonly needsConnection?: true;
 }
 
 /**
@@ -56,7 +58,7 @@ export function copyRemedyOf(why: string, name: string): string {
   if (why.includes(NO_SPACE_FOR_REWIND))
     return `Enlarge that disk of ${name}, or free space on it: pg_rewind then starts automatically. Otherwise ${name} is cloned again within about ten minutes; ${reinitCommand} does that now.`;
   if (why.includes(REWIND_REFUSED))
-    return `Wait: ${name} is cloned instead, and keeps its data until the clone is complete. If its disk has no space for both, free some, or end idle sessions on the primary, so that the next rewind gets a connection.`;
+    return `Wait: ${name} is cloned instead, and keeps its data until the clone is complete. If its disk has no space for both, the rewind is tried again; while commits wait for it, guacamole first ends the applications' sessions.`;
   if (/needs WAL from/.test(why))
     return "The primary removes WAL before the new clone has fetched it. Give its pg_wal more disk space, or set up WAL archiving.";
   return `Fix the cause of this error, on the source server or on ${name}. Then run ${reinitCommand} to retry immediately.`;

@@ -3,16 +3,15 @@
  * not confirmed, and that a failover can undo (`roadmap/0031-closed-servers.md`). Such commits become visible when
  * a primary's data is started again, and when the session of a waiting commit is terminated.
  */
-import { wantsCancelsHeld } from "../../cluster/failover/held-cancels.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import type { PrimaryStatus } from "../../cluster/observation.ts";
 import { type EpochState, epochFieldsOf } from "../../cluster/safety/epoch-state.ts";
 import { isWritable } from "../../cluster/safety/writable.ts";
 import type { MemberView } from "../member-view.ts";
-import { act, type Plan } from "../plan.ts";
+import { type Action, act, type Plan } from "../plan.ts";
 import { isSyncStandbyUnableToLogIn } from "../replication/decide-evictions.ts";
 
-/** A commit that has waited this long beside a locked-out standby is not about to be confirmed by another one. */
+/** A commit that has waited this long for a standby that cannot get in is not about to be confirmed by another one. */
 const DEADLOCK_MS = 1_000;
 
 /** Checks whether the server would show commits that may be unconfirmed, so that it must be closed. */
@@ -42,43 +41,55 @@ function hasSuccessorAllWal({ state: { reign }, selfId, postgres }: MemberView):
 }
 
 /**
- * Checks whether the next start would lack guacamole's module. libpq takes the refusal of such a server for final,
- * and does not try its next host.
- */
-export function lacksModule({ state, cancelHold }: MemberView): boolean {
-  return !wantsCancelsHeld(state) || cancelHold?.problem !== undefined;
-}
-
-/**
- * Plans the termination of waiting commits where waiting does not help, and otherwise returns null. That is so for
- * clients that cannot leave an isolated primary, and for a commit whose lock keeps out the standby that it waits for.
+ * Stops an isolated primary whose clients cannot leave otherwise, or that serves nobody anyway, and else returns null.
+ * Only a closed port sends every driver on to its next host. The shutdown is clean, so that the primary can resume with
+ * its unlogged tables if nobody has replaced it.
  *
  * @param settings the settings that the primary has otherwise.
  */
-export function decideClosing(
+export function decideIsolatedStop(
+  view: MemberView,
+  reign: EpochState,
+  settings: ManagedSettings,
+): Plan | null {
+  if (view.hasStuckClients !== true && settings.isClosed !== true) return null;
+  // A fast shutdown of an open server would let some sessions outlive the waiting ones for a moment.
+  if (view.isClosed === undefined) return act("cut-off", { kind: "stop", mode: "immediate" });
+  return act("cut-off", ...closeAndEndSessions(reign, settings, null), { kind: "stop", mode: "fast" });
+}
+
+/**
+ * Ends all sessions if waiting commits keep out the standby that they wait for, and else returns null. They can do
+ * so with a lock on a catalog, or by taking the connections of a rewind that no clone can replace.
+ */
+export function decideDeadlock(
   view: MemberView,
   reign: EpochState,
   postgres: PrimaryStatus,
   settings: ManagedSettings,
-  isCutOff: boolean,
 ): Plan | null {
-  const stuckClients = isCutOff ? view.stuckClients : undefined;
-  const lockHolderPid = deadlockedPidOf(view, postgres);
-  if (stuckClients === undefined && lockHolderPid === null) return null;
-  const reason = isCutOff ? "cut-off" : "configuring";
-  // An immediate stop shows the commits to nobody either, and sends every driver to its next host.
-  if (view.isClosed === undefined || stuckClients?.canRedirect === false)
-    return act(reason, { kind: "stop", mode: "immediate" });
-  return act(
-    reason,
+  const { lockWait, state, observations, selfId } = view;
+  if ((postgres.commitWaitMs ?? 0) < DEADLOCK_MS) return null;
+  if (lockWait?.awaitsStandby === true && isSyncStandbyUnableToLogIn(state, observations, selfId))
+    return view.isClosed === undefined
+      ? act("configuring", { kind: "stop", mode: "immediate" })
+      : act("configuring", ...closeAndEndSessions(reign, settings, lockWait.holderPid));
+  const isRewindKeptOut = [...observations.values()].some(
+    ({ isConnected, status }) => isConnected && status.copyTrouble?.needsConnection === true,
+  );
+  return isRewindKeptOut && view.isClosed !== undefined && !isWritable(state, selfId, postgres)
+    ? act("configuring", ...closeAndEndSessions(reign, settings, null))
+    : null;
+}
+
+function closeAndEndSessions(
+  reign: EpochState,
+  settings: ManagedSettings,
+  lockHolderPid: number | null,
+): readonly Action[] {
+  return [
     { kind: "configure", ...epochFieldsOf(reign), settings: { ...settings, isClosed: true } },
     { kind: "reload" },
     { kind: "end-sessions", lockHolderPid },
-  );
-}
-
-function deadlockedPidOf(view: MemberView, { commitWaitMs }: PrimaryStatus): number | null {
-  const { lockWait, state, observations, selfId } = view;
-  if (lockWait?.awaitsStandby !== true || (commitWaitMs ?? 0) < DEADLOCK_MS) return null;
-  return isSyncStandbyUnableToLogIn(state, observations, selfId) ? lockWait.holderPid : null;
+  ];
 }

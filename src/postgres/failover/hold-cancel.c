@@ -134,6 +134,4 @@ void _PG_init(void) {
   ExecutorStart_hook = on_executor;
   next_logger = emit_log_hook;
   emit_log_hook = on_log;
-  /* A server that has run since before an upgrade of guacamole may have a module without that hook. */
-  SetConfigOption("guacamole.redirects", "on", PGC_POSTMASTER, PGC_S_ARGV);
 }

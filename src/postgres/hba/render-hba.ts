@@ -13,6 +13,9 @@ import { renderRuleLine } from "../../cluster/hba/hba-text.ts";
 import { commonNameOf, MEMBER_NAME_PREFIX } from "../../cluster/identity/common-name.ts";
 import type { AccessLines, ManagedSettings } from "../../cluster/managed-settings.ts";
 
+/** Matches the lines that may apply to physical replication. */
+const FOR_REPLICATION = /\breplication\b/;
+
 /**
  * Renders `pg_hba.conf`. guacamole's own rules come first, then the break-glass rules, and then the
  * configured rules, or `DEFAULT_RULES` if `access` is null.
@@ -25,6 +28,7 @@ export function renderHba(
   admitsLink = false,
   isClosed = false,
 ): string {
+  const configured = access === null ? DEFAULT_RULES.map(renderRuleLine) : access.hba;
   return [
     "# Written by guacamole. Changes made here are lost.",
     ...internalRules(asksPassword, admitsPoolers, admitsLink).map(renderRuleLine),
@@ -38,7 +42,8 @@ export function renderHba(
         ]
       : []),
     "",
-    ...(access === null ? DEFAULT_RULES.map(renderRuleLine) : access.hba),
+    // PostgreSQL keeps its old rules if one of the new ones fails to load, as for a name that a partition hides.
+    ...(isClosed ? configured.filter((line) => FOR_REPLICATION.test(line)) : configured),
     "",
   ].join("\n");
 }

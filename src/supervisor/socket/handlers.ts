@@ -138,7 +138,7 @@ export const HANDLERS = {
       ? task.abortCopy()
       : postmaster.terminateWalReceiver(configuration.effective?.memberName ?? ""),
   "disconnect-clients": ({ postmaster }, { pids }) => ({
-    isAnyConnected: !postmaster.disconnectClients(pids),
+    connectedPids: postmaster.disconnectClients(pids),
   }),
   "end-sessions": ({ postmaster, configuration }, request) => {
     if (!configuration.isClosed) throw unavailable("PostgreSQL still admits applications");

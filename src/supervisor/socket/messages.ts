@@ -212,12 +212,12 @@ export const MESSAGES = {
   /** Terminates either the WAL receiver, so that PostgreSQL reconnects, or the running clone or rewind. */
   "hang-up": message({ request: { what: oneOf(["receiver", "copy"]) }, deadlineMs: 2_000 }),
   /**
-   * Closes the connections of the given sessions without terminating their processes, and answers whether the
-   * host has kept one open. A supervisor of 0.9.0 terminates such a session instead.
+   * Closes the connections of the given sessions without terminating their processes, and answers with those
+   * for which the host does not allow that. A supervisor of 0.9.0 terminates such a session instead.
    */
   "disconnect-clients": message({
     request: { pids: listOf(wholeNumber) },
-    answer: parseUnchecked<{ readonly isAnyConnected?: boolean }>,
+    answer: parseUnchecked<{ readonly connectedPids?: readonly number[] }>,
     deadlineMs: 1_000,
   }),
   /**

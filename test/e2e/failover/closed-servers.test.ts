@@ -74,6 +74,10 @@ function cutOff(...members: readonly LocalMember[]): void {
     for (const other of hosts) if (other !== host) network?.cutBothWays(host, other);
 }
 
+function untilStopped(life: ClusterLife, member: LocalMember): Promise<void> {
+  return life.until(`${member.name} is stopped`, async () => life.cluster.postmasterPid(member) === null);
+}
+
 async function untilRunsAs(life: ClusterLife, member: LocalMember, role: "primary" | "standby") {
   const isInRecovery = role === "standby" ? "t" : "f";
   await life.until(
@@ -90,7 +94,7 @@ describeLife(
     return cluster;
   },
   (part) => {
-    part("a crowded primary closes in a partition, and opens with all its rows afterwards", async (life) => {
+    part("a crowded primary stops in a partition, and resumes with all its rows afterwards", async (life) => {
       await life.form();
       await life.cluster.initialize();
       await life.command("topology", "set", "--patience", "3s", "--yes");
@@ -102,11 +106,10 @@ describeLife(
       await life.sql(primary, `CREATE DATABASE ${LOGIN.database}`);
       const tables = "CREATE TABLE orders (id int); CREATE UNLOGGED TABLE cache AS SELECT 7 AS n";
       await life.sql(primary, `${tables}; GRANT ALL ON orders, cache TO public`, LOGIN.database);
-      const postmaster = life.cluster.postmasterPid(primary);
 
       cutOff(primary, standby);
       const orders = await Promise.all([1, 2].map((id) => order(life, primary, byTcp(primary), id)));
-      for (const each of orders) await each.untilAnswer(REFUSED);
+      await untilStopped(life, primary);
       for (const each of orders) await each.expectUnseen();
 
       // The standby and the witness still cannot reach each other, so nobody is promoted.
@@ -121,16 +124,15 @@ describeLife(
       network?.mend();
       expect(await life.sql(standby, "SELECT pg_is_in_recovery()")).toBe("t");
       expect(await asClient(life, byTcp(primary), "TABLE cache")).toBe("7");
-      expect(life.cluster.postmasterPid(primary)).toBe(postmaster);
       await pairOf(life);
       await life.sql(primary, `ALTER ROLE ${LOGIN.username} CONNECTION LIMIT -1`);
     });
 
-    part("one that cannot close a connection closes, and sends clients on to its successor", async (life) => {
+    part("one that cannot close a connection stops, so that clients go on to its successor", async (life) => {
       const [primary, standby] = await pairOf(life);
       cutOff(primary);
       const inDoubt = await order(life, primary, bySocket(primary), 3);
-      await inDoubt.untilAnswer(REFUSED);
+      await untilStopped(life, primary);
       await untilRunsAs(life, standby, "primary");
       expect(await asClient(life, forWriters(primary, standby), count(3))).toBe("0");
 
@@ -233,22 +235,6 @@ describeLife(
       );
       await life.command("topology", "set", "--on-quorum-loss", "block", "--yes");
       await life.cluster.start(standby);
-    });
-
-    part("a primary without the module is stopped instead, so that clients still go on", async (life) => {
-      await pairOf(life);
-      await life.command("topology", "set", "--hold-cancels", "no", "--yes");
-      await life.command("restart", "--allow-stall", "--yes");
-      const [primary, standby] = await pairOf(life);
-      cutOff(primary);
-      const inDoubt = await order(life, primary, bySocket(primary), 8);
-      await life.until("it is stopped", async () => life.cluster.postmasterPid(primary) === null);
-      await untilRunsAs(life, standby, "primary");
-      expect(await asClient(life, forWriters(primary, standby), count(8))).toBe("0");
-
-      network?.mend();
-      await pairOf(life);
-      await inDoubt.expectUnseen();
     });
   },
   refusal,

@@ -13,7 +13,7 @@ describePrimary((primary) => {
     return { sql, pid: row?.pid ?? 0 };
   };
 
-  test("applications are let go, even idle ones, and again if they come straight back; superusers on the host, break-glass access and sessions that have written stay", async () => {
+  test("applications are let go, even idle ones, and again if they come straight back; superusers on the host, break-glass access and sessions that may commit stay", async () => {
     const { server } = primary;
     server.sql("CREATE ROLE app LOGIN PASSWORD 'x'");
     server.sql("CREATE ROLE dba LOGIN SUPERUSER PASSWORD 'x'");
@@ -30,7 +30,14 @@ describePrimary((primary) => {
     const idle = await open("127.0.0.1", "app");
     // This session could begin to commit before a signal reaches it.
     const writing = await open("127.0.0.1", "app");
-    await writing.sql.unsafe("BEGIN; SELECT pg_current_xact_id()");
+    await writing.sql.unsafe("BEGIN; SELECT pg_current_xact_id(), pg_advisory_xact_lock(1)");
+    // So could this one, as soon as it gets its lock.
+    const blocked = await open("127.0.0.1", "app");
+    const blockedQuery = Promise.allSettled([blocked.sql`SELECT pg_advisory_xact_lock(1)`]);
+    await untilTrue(
+      "it is blocked",
+      () => server.sql("SELECT count(*) FROM pg_locks WHERE NOT granted").trim() === "1",
+    );
     const loadedAt = server.sql("SELECT pg_conf_load_time()");
     server.sql("SELECT pg_reload_conf()");
     await untilTrue("it has reloaded", () => server.sql("SELECT pg_conf_load_time()") !== loadedAt);
@@ -38,24 +45,27 @@ describePrimary((primary) => {
     await server.probe.readStatus(WAIT_MS_MAX);
     const later = await open("127.0.0.1", "app");
     for (const { sql } of Object.values(used)) await sql`SELECT 1`;
-    const sessions = { ...used, idle, writing, later };
+    const sessions = { ...used, idle, writing, blocked, later };
     const left = (): readonly string[] => {
       const pids = new Set(server.sql("SELECT pid FROM pg_stat_activity").trim().split("\n"));
       return Object.entries(sessions).flatMap(([name, { pid }]) => (pids.has(String(pid)) ? [name] : []));
     };
     try {
-      expect(await server.probe.terminateClients(WAIT_MS_MAX)).toMatchObject({
-        pids: [writing.pid],
-        isCrowded: false,
-      });
-      await untilTrue("the earlier sessions have ended", () => left().length <= 4);
+      const sendAway = async () => {
+        const leaving = await server.probe.leavingClients(WAIT_MS_MAX);
+        await server.probe.terminateReaders(leaving.pids, WAIT_MS_MAX);
+        return leaving;
+      };
+      expect(new Set((await sendAway()).committingPids)).toEqual(new Set([writing.pid, blocked.pid]));
+      await untilTrue("the earlier sessions have ended", () => left().length <= 5);
       await untilTrue("the later session has ended", async () => {
-        await server.probe.terminateClients(WAIT_MS_MAX);
-        return left().length <= 3;
+        await sendAway();
+        return left().length <= 4;
       });
-      expect(left()).toEqual(["dbaOnHost", "breakGlass", "writing"]);
+      expect(left()).toEqual(["dbaOnHost", "breakGlass", "writing", "blocked"]);
     } finally {
       await Promise.all(Object.values(sessions).map(({ sql }) => sql.end({ timeout: 0 })));
+      await blockedQuery;
     }
   });
 });

@@ -6,7 +6,7 @@
 import type { ProbePort, SupervisorPort } from "../../../src/agent/ports.ts";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
-import type { RemainingClients } from "../../../src/cluster/failover/closed-server.ts";
+import type { LeavingClients } from "../../../src/cluster/failover/closed-server.ts";
 import { REPLAYING_OWN_WAL, type SharedLimitValues } from "../../../src/cluster/observation.ts";
 import type {
   ChangeIndicators,
@@ -425,13 +425,17 @@ export class ModelProbePort implements ProbePort {
     });
   }
 
-  async terminateClients(deadlineMs: number): Promise<RemainingClients> {
+  async leavingClients(deadlineMs: number): Promise<LeavingClients> {
     // The member repeats it at each look, which a scenario tells once.
     if (this.#world.nowMs - this.#endedAtMs > REPEATED_MS)
       this.#world.observer?.acts(this.#host, { kind: "end-sessions" });
     this.#endedAtMs = this.#world.nowMs;
     await this.#work(deadlineMs, () => this.#invariants.letClientsGo(this.#host));
-    return { pids: [], isCrowded: false, canRedirect: true };
+    return { pids: [], committingPids: [], isCrowded: false };
+  }
+
+  terminateReaders(): never {
+    throw new Error("the model lists no sessions");
   }
 
   sessionsToEnd(): never {

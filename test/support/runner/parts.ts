@@ -323,7 +323,7 @@ const SUBJECT_EXTRAS: Readonly<Record<string, Runs>> = {
     ...filesIn(PACKAGES, "defaults-by-compose"),
     ...filesIn(MANUAL, "defaults-by-ansible"),
   ],
-  failover: using(OLDEST_AND_NEWEST, e2e("vanished-wal", "abandoned-commits")),
+  failover: using(OLDEST_AND_NEWEST, e2e("vanished-wal", "abandoned-commits", "closed-servers")),
   replication: [
     ...using({ GUACAMOLE_TEST_MAJORS: "17,18", CHANGES_OF_PRIMARY: "10" }, e2e("logical-replication")),
     ...using(OLDEST_AND_NEWEST, e2e("upstreams", "warm-standbys")),

@@ -119,7 +119,8 @@ class Member {
         readStatus: async () => (isPrimary ? probed : standby()),
         provision: async () => {},
         unblockReplay: async () => {},
-        terminateClients: async () => ({ pids: [], isCrowded: false, canRedirect: true }),
+        leavingClients: async () => ({ pids: [], committingPids: [], isCrowded: false }),
+        terminateReaders: async () => undefined,
         sessionsToEnd: async () => ({ sparedPids: [], waitingPids: [] }),
         switchWal: async () => {},
         checkpoint: () => {

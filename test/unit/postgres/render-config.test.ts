@@ -248,3 +248,17 @@ test("a primary that stops waits for its standbys, on the majors that could be t
   const cluster = { wal_sender_shutdown_timeout: "0", work_mem: "7MB" };
   expect(parametersOf({ cluster }, "m1" as MemberId, "primary")).toEqual({ work_mem: "7MB" });
 });
+
+test("a closed server rejects applications first, and gets only the configured rules for replication", () => {
+  const hba = [
+    "host all app all radius radiusservers=auth.example",
+    "host replication barman all scram-sha-256",
+  ];
+  const rules = renderHba({ hba }, [], false, false, false, true).trimEnd().split("\n");
+  expect(
+    rules
+      .filter((line) => /^\w/.test(line))
+      .slice(-3)
+      .map((line) => line.replace(/ +/g, " ")),
+  ).toEqual(["local all all reject", "host all all all reject", "host replication barman all scram-sha-256"]);
+});

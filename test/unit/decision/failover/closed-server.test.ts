@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import type { CopyProblem } from "../../../../src/cluster/replication/copy-status.ts";
 import { isWritable } from "../../../../src/cluster/safety/writable.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
 import {
@@ -85,23 +86,24 @@ describe("a former primary", () => {
     expect([staysClosed(100), staysClosed(101)]).toEqual([false, true]);
   });
 
-  test("without the module stays stopped until its successor is ready for a rewind", () => {
-    const successorWith = (checkpointTimeline: number) =>
-      observation("m2", {
-        postgres: primary(1, ["m3"], {
-          timeline: timeline(3),
-          checkpointTimeline: timeline(checkpointTimeline),
-        }),
+  test("stays stopped until its successor is ready for a rewind, unless commits wait for it", () => {
+    const startsBeside = (checkpointTimeline: number, standbys: readonly string[]) => {
+      const { synchronous } = primary(1, ["m3"]);
+      const postgres = primary(1, standbys, {
+        timeline: timeline(3),
+        checkpointTimeline: timeline(checkpointTimeline),
+        synchronous,
+      });
+      const streaming = postgres.standbys.map((each) => ({ ...each, flushedLsn: lsn(110) }));
+      const successor = observation("m2", {
+        postgres: { ...postgres, standbys: streaming },
         promises: { walEpoch: epoch(2) },
       });
-    const crashed = { state: REPLACED, postgres: CRASHED, primary: successorWith(2) };
-    const cancelHold = { isLoaded: false, problem: "noexec" };
-    expect(kindsOf(m1(crashed))).toEqual(["configure", "start"]);
-    expect(kindsOf(m1({ ...crashed, cancelHold }))).toEqual([]);
-    expect(kindsOf(m1({ ...crashed, cancelHold, primary: successorWith(3) }))).toEqual([
-      "configure",
-      "start",
-    ]);
+      return kindsOf(m1({ state: REPLACED, postgres: CRASHED, primary: successor })).includes("start");
+    };
+    expect(startsBeside(2, ["m3"])).toBe(false);
+    expect(startsBeside(3, ["m3"])).toBe(true);
+    expect(startsBeside(2, [])).toBe(true);
   });
 });
 
@@ -133,16 +135,28 @@ describe("waiting commits", () => {
   const postgres = primary(1, ["m2", "m3"], { standbys: [], commitWaitMs: 5_000 });
   const CLOSES = ["configure", "reload", "end-sessions"];
 
-  test("of stuck clients end behind closed doors, or with the server, and only while it is cut off", () => {
+  test("of stuck clients end behind closed doors before a clean stop, and only while it is cut off", () => {
     const cutOff = { postgres, leaderlessMs: 60_000, unwitnessedMs: 60_000 };
-    const stuckClients = { canRedirect: true };
-    const plan = decideMember(m1({ ...cutOff, stuckClients }));
-    expect(plan.actions).toMatchObject([{ settings: { isClosed: true } }, {}, { kind: "end-sessions" }]);
-    const stop = [{ kind: "stop", mode: "immediate" }] as const;
-    expect(decideMember(m1({ ...cutOff, stuckClients: { canRedirect: false } })).actions).toEqual(stop);
-    expect(decideMember(m1({ ...cutOff, stuckClients, isClosed: undefined })).actions).toEqual(stop);
+    expect(decideMember(m1({ ...cutOff, hasStuckClients: true })).actions).toMatchObject([
+      { settings: { isClosed: true } },
+      { kind: "reload" },
+      { kind: "end-sessions" },
+      { kind: "stop", mode: "fast" },
+    ]);
+    const underOldSupervisor = m1({ ...cutOff, hasStuckClients: true, isClosed: undefined });
+    expect(decideMember(underOldSupervisor).actions).toEqual([{ kind: "stop", mode: "immediate" }]);
     expect(kindsOf(m1(cutOff))).not.toContain("end-sessions");
-    expect(kindsOf(m1({ postgres, stuckClients }))).not.toContain("end-sessions");
+    expect(kindsOf(m1({ postgres, hasStuckClients: true }))).not.toContain("end-sessions");
+  });
+
+  test("end for a refused rewind only if no clone can replace it, and no other standby confirms them", () => {
+    const beside = (copyTrouble: CopyProblem) =>
+      new Map([[id("m2"), observation("m2", { postgres: pledgedStandby(), more: { copyTrouble } })]]);
+    const observations = beside({ why: "refused", needsConnection: true });
+    expect(kindsOf(m1({ postgres, observations }))).toEqual(CLOSES);
+    expect(kindsOf(m1({ postgres, observations: beside({ why: "refused" }) }))).not.toEqual(CLOSES);
+    const confirmed = primary(1, ["m2", "m3"], { commitWaitMs: 5_000 });
+    expect(kindsOf(m1({ postgres: confirmed, observations }))).not.toEqual(CLOSES);
   });
 
   test("end for a lock only if its holder waits for a standby that cannot log in", () => {

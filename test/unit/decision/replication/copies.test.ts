@@ -258,8 +258,10 @@ test("a rewind that the primary keeps refusing becomes a clone beside the old da
 
   const lacksSpace = () => Promise.reject(new ActionFailed("clone", "unavailable", "only 1 MB are free"));
   await expect(watch.perform(clone, lacksSpace)).rejects.toThrow("only 1 MB");
+  expect(watch.status.copyTrouble?.needsConnection).toBeUndefined();
   time.nowMs += 10_000;
   expect(await turns(state, 1)).toEqual(["rewind m1:5432"]);
+  expect(watch.status.copyTrouble?.needsConnection).toBe(true);
 });
 
 test("the second clone without a stream in between is a warning", async () => {
