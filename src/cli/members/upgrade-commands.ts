@@ -47,10 +47,10 @@ function renderUpgrade({ members, finishesAt, restartPendingOn }: UpgradeDocumen
   const note =
     finishesAt === null
       ? ""
-      : `\nA downgrade is possible until ${finishesAt}. 'guacamole upgrade finish' ends that now.\n`;
+      : `\nA downgrade is possible until ${withoutControls(finishesAt)}. 'guacamole upgrade finish' ends that now.\n`;
   const restartNote =
     restartPendingOn === undefined
       ? ""
-      : `\nPostgreSQL still needs a restart on ${restartPendingOn.join(", ")}. 'guacamole config diff' says what for, and 'guacamole restart --pending-only' restarts one member at a time.\n`;
-  return `${renderTable(["member", "release"], rows)}${withoutControls(note + restartNote)}`;
+      : `\nPostgreSQL still needs a restart on ${withoutControls(restartPendingOn.join(", "))}. 'guacamole config diff' says what for, and 'guacamole restart --pending-only' restarts one member at a time.\n`;
+  return `${renderTable(["member", "release"], rows)}${note}${restartNote}`;
 }

@@ -52,4 +52,5 @@ test.each([
   const { code, out } = await member.guacamole(["upgrade", "finish"]);
   await member.close();
   expect([code, [...(out.match(/PostgreSQL still needs[^.]*\./) ?? [])]]).toEqual([0, said]);
+  expect(out).toEndWith("\n");
 });
