@@ -159,10 +159,8 @@ async function endSessions(
   { kind, lockHolderPid }: Extract<Action, { kind: "end-sessions" }>,
   { probe, supervisor }: LocalPostgres,
 ): Promise<void> {
-  const response = await supervisor.request({
-    kind,
-    ...(await probe.sessionsToEnd(lockHolderPid, SECOND_MS)),
-  });
+  const sparedPids = await probe.sparedProcesses(lockHolderPid !== null, SECOND_MS);
+  const response = await supervisor.request({ kind, sparedPids, lockHolderPid });
   if (!response.ok) throw new ActionFailed(kind, response.code, response.message);
 }
 

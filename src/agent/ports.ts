@@ -4,7 +4,7 @@
  */
 
 import type { BackupTool } from "../cluster/backup/backup-tool.ts";
-import type { LeavingClients, SessionsToEnd } from "../cluster/failover/closed-server.ts";
+import type { LeavingClients } from "../cluster/failover/closed-server.ts";
 import type { HooksStatus } from "../cluster/failover/hooks-status.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import type { DiskStatus } from "../cluster/observation.ts";
@@ -79,8 +79,8 @@ export interface ProbePort {
   leavingClients(deadlineMs: number): Promise<LeavingClients>;
   /** Terminates those of these sessions that have nothing to commit. */
   terminateReaders(pids: readonly number[], deadlineMs: number): Promise<void>;
-  /** Sorts the sessions of a closed server for their termination. The holder of a catalog lock is never spared. */
-  sessionsToEnd(lockHolderPid: number | null, deadlineMs: number): Promise<SessionsToEnd>;
+  /** Lists the processes that stay when the sessions of a closed server are terminated. */
+  sparedProcesses(isCatalogLocked: boolean, deadlineMs: number): Promise<readonly number[]>;
   /** Terminates the given WAL senders. If this method is absent, they are left to exit by themselves. */
   endSessionsOf?(targets: { readonly senderPids: readonly number[] }, deadlineMs: number): Promise<unknown>;
   /**

@@ -39,7 +39,7 @@ import {
   LOCK_QUERY,
   type LockFreeProbeRow,
   PROBE_SESSION_SETTINGS,
-  SESSIONS_TO_END_QUERY,
+  SPARED_PROCESSES_QUERY,
 } from "./status/lock-free-queries.ts";
 
 /**
@@ -305,7 +305,7 @@ export async function warmLockDiagnosis(
   const queries = [
     sql.unsafe(LOCK_QUERY, [false], AS_PREPARED_STATEMENT),
     sql.unsafe(LOCK_FREE_PROBE_QUERY, [], AS_PREPARED_STATEMENT),
-    sql.unsafe(SESSIONS_TO_END_QUERY, [-1], AS_PREPARED_STATEMENT),
+    sql.unsafe(SPARED_PROCESSES_QUERY, [true], AS_PREPARED_STATEMENT),
   ];
   await byDeadline(clock, untilMs, Promise.all(queries));
 }

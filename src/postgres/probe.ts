@@ -11,7 +11,7 @@ import type postgres from "postgres";
 import type { Lsn } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { WalEnd, WalPreparation } from "../cluster/backup/backup.ts";
-import type { LeavingClients, SessionsToEnd } from "../cluster/failover/closed-server.ts";
+import type { LeavingClients } from "../cluster/failover/closed-server.ts";
 import type { ServerSettings } from "../cluster/parameters/server-settings.ts";
 import type {
   ChangeIndicators,
@@ -95,7 +95,7 @@ import {
   LOCK_QUERY,
   type LockRow,
   lockWaitOf,
-  SESSIONS_TO_END_QUERY,
+  SPARED_PROCESSES_QUERY,
 } from "./status/lock-free-queries.ts";
 import { QuickProber } from "./status/quick-probe.ts";
 import { withoutReadOnlySetting } from "./status/read-only-query.ts";
@@ -380,18 +380,17 @@ export class Probe {
   }
 
   /**
-   * Sorts the sessions of a closed server for their termination. It needs the probe session, because a locked
-   * catalog may keep any other out. Rejects if the deadline passes.
+   * Lists the processes that stay when the sessions of a closed server are terminated. It needs the probe session,
+   * because a locked catalog may keep any other out. Rejects if the deadline passes.
    */
-  async sessionsToEnd(lockHolderPid: number | null, deadlineMs: number): Promise<SessionsToEnd> {
+  async sparedProcesses(isCatalogLocked: boolean, deadlineMs: number): Promise<readonly number[]> {
     if (this.#probeSession === null) throw new Error("the member has no session on its server");
     const { sql } = this.#probeSession;
-    const [row] = await this.#byDeadline(
+    const rows = await this.#byDeadline(
       this.#options.clock.nowMs() + deadlineMs,
-      sql.unsafe<SessionsToEnd[]>(SESSIONS_TO_END_QUERY, [lockHolderPid ?? 0], AS_PREPARED_STATEMENT),
+      sql.unsafe<{ pid: number }[]>(SPARED_PROCESSES_QUERY, [isCatalogLocked], AS_PREPARED_STATEMENT),
     );
-    if (row === undefined) throw new Error("a query for one row answers with none");
-    return row;
+    return rows.map(({ pid }) => pid);
   }
 
   /**

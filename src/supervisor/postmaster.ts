@@ -461,7 +461,7 @@ export class Postmaster {
     return pids.filter((pid) => isBackend(pid) && !closeConnectionsOf(pid) && isBackend(pid));
   }
 
-  /** Terminates the clients' sessions in an order in which none sees another one's waiting commit. */
+  /** Terminates the clients' sessions at once, so that none sees another one's waiting commit. */
   endSessions(sessions: SessionsToEnd): void {
     const postmaster = this.#running?.own ?? null;
     if (postmaster !== null) endClientSessions(postmaster, sessions);

@@ -112,6 +112,9 @@ export class HealthObserver {
 function isPoolerCutOff({ selfId, selfStatus, state, raft, observations, nowMs }: ClusterSnapshot): boolean {
   const { reign, spec } = state;
   if (selfStatus?.reason === "cut-off") return true;
+  // An isolated primary that has to stop reports other reasons from then on.
+  const isDown = selfStatus?.postgres.kind === "starting" || selfStatus?.postgres.kind === "stopped";
+  if (isDown && reign?.primaryId === selfId && raft.leaderId === null) return true;
   if (selfStatus?.pooler?.hasFailed !== true || raft.leaderId !== null || reign === null) return false;
   const primary = reign.primaryId === selfId ? undefined : observations.get(reign.primaryId);
   return primary !== undefined && nowMs - respondedAtMs(primary) > failureTimeoutsOf(spec).hostMs;

@@ -9,10 +9,10 @@ export interface LeavingClients {
   readonly isCrowded: boolean;
 }
 
-/** The processes of a closed server that are not simply terminated. */
+/** Which processes of a closed server are terminated, apart from the clients' sessions and logins. */
 export interface SessionsToEnd {
-  /** The server's own processes, its WAL senders, and the sessions that administer it. */
+  /** The server's own processes, its WAL senders, rewinds, and the sessions that administer it. */
   readonly sparedPids: readonly number[];
-  /** The sessions whose commits wait for a standby. */
-  readonly waitingPids: readonly number[];
+  /** The process that holds a catalog lock. It is terminated even if it is a background worker. */
+  readonly lockHolderPid: number | null;
 }

@@ -77,7 +77,9 @@ export function decideDeadlock(
   const isRewindKeptOut = [...observations.values()].some(
     ({ isConnected, status }) => isConnected && status.copyTrouble?.needsConnection === true,
   );
-  return isRewindKeptOut && view.isClosed !== undefined && !isWritable(state, selfId, postgres)
+  // The commits of sessions that were spared go on waiting, which is no reason to begin again.
+  const hasClients = view.isClosed === false || (view.isClosed === true && view.refusal?.cause === "full");
+  return isRewindKeptOut && hasClients && !isWritable(state, selfId, postgres)
     ? act("configuring", ...closeAndEndSessions(reign, settings, null))
     : null;
 }

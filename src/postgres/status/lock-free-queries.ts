@@ -9,7 +9,9 @@
 
 import postgres from "postgres";
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
+import { MEMBER_NAME_PREFIX } from "../../cluster/identity/common-name.ts";
 import { BREAK_GLASS_PREFIX } from "../../cluster/roles/break-glass.ts";
+import { LINK_ROLE } from "../../cluster/site/link.ts";
 import type { LockWait } from "../../cluster/status/obstacles.ts";
 import { GUACAMOLE_APPLICATION_NAME } from "../local-session.ts";
 import type { ProbeRow, StandbyRow } from "../probe-query.ts";
@@ -88,23 +90,16 @@ export function lockWaitOf(
 }
 
 /**
- * Returns one row of the type `SessionsToEnd`. `$1` is the process that holds a catalog lock, or 0. That process is
- * never spared. While it holds its lock, the names of roles cannot be read, so break-glass sessions are not spared either.
+ * Lists the processes that stay when the sessions of a closed server are terminated. While a catalog is locked (`$1`),
+ * the names of roles cannot be read, so members are recognized by their certificates, and break-glass sessions end too.
  */
-export const SESSIONS_TO_END_QUERY = `
-  WITH sessions AS MATERIALIZED (
-    SELECT pid, wait_event IS NOT DISTINCT FROM 'SyncRep' AS is_waiting, CASE
-      WHEN pid = $1::int THEN false
-      WHEN backend_type <> 'client backend' THEN true
-      WHEN client_addr IS NULL AND usesysid = (SELECT usesysid FROM pg_stat_get_activity(pg_backend_pid())) THEN true
-      WHEN $1::int = 0 THEN starts_with(pg_get_userbyid(usesysid)::text, '${BREAK_GLASS_PREFIX}')
-      ELSE false
-    END AS is_spared
-    FROM pg_stat_get_activity(NULL)
-  )
-  SELECT coalesce(json_agg(pid) FILTER (WHERE is_spared), '[]') AS "sparedPids",
-    coalesce(json_agg(pid) FILTER (WHERE is_waiting AND NOT is_spared), '[]') AS "waitingPids"
-  FROM sessions`;
+export const SPARED_PROCESSES_QUERY = `
+  SELECT pid FROM pg_stat_get_activity(NULL) WHERE CASE
+    WHEN backend_type <> 'client backend' OR starts_with(ssl_client_dn, '/CN=${MEMBER_NAME_PREFIX}') THEN true
+    WHEN client_addr IS NULL AND usesysid = (SELECT usesysid FROM pg_stat_get_activity(pg_backend_pid())) THEN true
+    WHEN $1::boolean THEN false
+    ELSE pg_get_userbyid(usesysid)::text ~ '^(${BREAK_GLASS_PREFIX}|${LINK_ROLE}$)'
+  END`;
 
 /**
  * The part of `PROBE_QUERY` that can change on a primary while the catalogs do not change. It takes no lock,

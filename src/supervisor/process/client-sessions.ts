@@ -9,13 +9,27 @@ import { processTitle } from "./process-table.ts";
 /** Matches a title with a client's address, which it has even with `update_process_title = off`. */
 const CLIENT_TITLE = /\(\d+\)|\[local\]/;
 
-/** A session that has its signal answers no further query. So no client is left to read the commits that wait. */
-export function endClientSessions(postmaster: OwnProcess, { sparedPids, waitingPids }: SessionsToEnd): void {
-  const [spared, waiting] = [new Set([postmaster.pid, ...sparedPids]), new Set(waitingPids)];
-  const children = allPostgresIn(postmaster.directory).filter(({ pid }) => !spared.has(pid));
-  const others = children.filter(({ pid }) => !waiting.has(pid) && mayServeClient(pid));
-  for (const child of [...others, ...children.filter(({ pid }) => waiting.has(pid))])
-    signalOwnProcess(child, "SIGTERM");
+/**
+ * A session that ends shows its waiting commit, and frees locks with which others commit. So all are suspended until
+ * each has its signal, after which none answers a further query.
+ */
+export function endClientSessions(
+  postmaster: OwnProcess,
+  { sparedPids, lockHolderPid }: SessionsToEnd,
+): void {
+  const spared = new Set([postmaster.pid, ...sparedPids]);
+  const sessions = allPostgresIn(postmaster.directory).filter(
+    ({ pid }) => pid === lockHolderPid || (!spared.has(pid) && mayServeClient(pid)),
+  );
+  const signalAll = (signal: NodeJS.Signals) => {
+    for (const session of sessions) signalOwnProcess(session, signal);
+  };
+  try {
+    signalAll("SIGSTOP");
+    signalAll("SIGTERM");
+  } finally {
+    signalAll("SIGCONT");
+  }
 }
 
 /** A child has no title until it has read its client's startup packet. */

@@ -220,12 +220,9 @@ export const MESSAGES = {
     answer: parseUnchecked<{ readonly connectedPids?: readonly number[] }>,
     deadlineMs: 1_000,
   }),
-  /**
-   * Terminates the sessions and logins of a closed server, except `sparedPids`. The processes `waitingPids` come
-   * last, because their commits then become visible.
-   */
+  /** Terminates the sessions and logins of a closed server, as `SessionsToEnd` describes. */
   "end-sessions": message({
-    request: { sparedPids: listOf(wholeNumber), waitingPids: listOf(wholeNumber) },
+    request: { sparedPids: listOf(wholeNumber), lockHolderPid: nullable(wholeNumber) },
     deadlineMs: 5_000,
   }),
   /** Terminates the connections that have stalled during their login. */

@@ -130,9 +130,30 @@ describeLife(
 
     part("one that cannot close a connection stops, so that clients go on to its successor", async (life) => {
       const [primary, standby] = await pairOf(life);
+      await life.sql(
+        primary,
+        "CREATE TABLE stock AS SELECT generate_series(0, 20) AS id, 0 AS sold",
+        LOGIN.database,
+      );
+      await life.sql(primary, "GRANT ALL ON stock TO public", LOGIN.database);
       cutOff(primary);
       const inDoubt = await order(life, primary, bySocket(primary), 3);
+      // Each transaction that ends lets the statement behind it commit, while other sessions keep reading.
+      const bySocketAll = (text: (id: number) => string, length: number) =>
+        Array.from({ length }, (_, id) => asClient(life, bySocket(primary), text(id)));
+      const holders = bySocketAll(
+        (id) => `SELECT FROM stock WHERE id = ${id} FOR UPDATE; SELECT pg_sleep(3600)`,
+        15,
+      );
+      const writers = bySocketAll(
+        (id) => `SELECT pg_sleep(0.5); UPDATE stock SET sold = 1 WHERE id = ${id}`,
+        15,
+      );
+      const untilSold = `DO $$ BEGIN WHILE NOT EXISTS (SELECT FROM stock WHERE sold = 1) LOOP PERFORM pg_sleep(0.001); END LOOP; RAISE 'seen'; END $$`;
+      const readers = bySocketAll(() => untilSold, 4);
       await untilStopped(life, primary);
+      await Promise.all([...holders, ...writers]);
+      expect((await Promise.all(readers)).filter((answer) => answer.includes("seen"))).toEqual([]);
       await untilRunsAs(life, standby, "primary");
       expect(await asClient(life, forWriters(primary, standby), count(3))).toBe("0");
 

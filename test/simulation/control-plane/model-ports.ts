@@ -438,7 +438,7 @@ export class ModelProbePort implements ProbePort {
     throw new Error("the model lists no sessions");
   }
 
-  sessionsToEnd(): never {
+  sparedProcesses(): never {
     throw new Error("the model has no sessions that hold a lock, or that cannot be disconnected");
   }
 

@@ -121,7 +121,7 @@ class Member {
         unblockReplay: async () => {},
         leavingClients: async () => ({ pids: [], committingPids: [], isCrowded: false }),
         terminateReaders: async () => undefined,
-        sessionsToEnd: async () => ({ sparedPids: [], waitingPids: [] }),
+        sparedProcesses: async () => [],
         switchWal: async () => {},
         checkpoint: () => {
           const checkpoint = Promise.withResolvers<void>();

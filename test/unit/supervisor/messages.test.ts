@@ -33,7 +33,7 @@ const SAMPLES: readonly SupervisorRequest[] = [
     return envelope.ok ? [envelope.value.request] : [];
   }),
   { kind: "end-host", begin: { withinMs: 180_000, drainMs: 60_000, isFinal: true } },
-  { kind: "end-sessions", sparedPids: [10, 11], waitingPids: [12] },
+  { kind: "end-sessions", sparedPids: [10, 11], lockHolderPid: 12 },
   { kind: "follow-end", word: { step: "handing-over", awaited: "the switchover" } },
   { kind: "hand-over", dropsWatchdog: true },
   { kind: "prepare-copy-storage", parent: "/staging", originals: ["/backup/base"] },

@@ -304,6 +304,14 @@ describe("/leader on the appointed primary", () => {
     expect(await codes(paused, ["/leader", "/read-only"])).toEqual({ "/leader": 503, "/read-only": 200 });
   });
 
+  test("has a pooler that fails once PostgreSQL has stopped and no Raft leader is known", async () => {
+    const fake = createFake();
+    const pooler = { state: "serving", address: "m1:6432", clients: 0, waiting: 0 } as const;
+    fake.local = statusOf(M1, STOPPED, { pooler });
+    expect(await codes(fake, ["/pooler"])).toEqual({ "/pooler": 200 });
+    expect(await codes(leaderless(fake), ["/pooler"])).toEqual({ "/pooler": 503 });
+  });
+
   test("fails once the lease of this epoch has ended, until PostgreSQL is primary again", async () => {
     const fake = createFake();
     const { epoch } = reignOf();

@@ -155,6 +155,7 @@ describe("waiting commits", () => {
     const observations = beside({ why: "refused", needsConnection: true });
     expect(kindsOf(m1({ postgres, observations }))).toEqual(CLOSES);
     expect(kindsOf(m1({ postgres, observations: beside({ why: "refused" }) }))).not.toEqual(CLOSES);
+    expect(kindsOf(m1({ postgres, observations, isClosed: true }))).not.toEqual(CLOSES);
     const confirmed = primary(1, ["m2", "m3"], { commitWaitMs: 5_000 });
     expect(kindsOf(m1({ postgres: confirmed, observations }))).not.toEqual(CLOSES);
   });
