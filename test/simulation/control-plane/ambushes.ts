@@ -103,6 +103,24 @@ export function secondFailoverTooSoon(scene: Scene): void {
   scene.run(FAILOVER_MS);
 }
 
+/** A successor's supervisor restarts during a slow promotion, and the epoch ends before that promotion does. */
+export function supervisorRestartsDuringPromotion(scene: Scene): void {
+  const { simulation, primary, one, other } = scene;
+  const successorOf = () => [one, other].find(({ postgres }) => postgres.promotion === "told");
+  simulation.people.suspectNeedlessly();
+  scene.runUntil(() => successorOf() !== undefined);
+  const { supervisor } = successorOf() ?? primary;
+  supervisor.slowWork = {
+    work: "recovery",
+    untilMs: simulation.world.nowMs + FAILOVER_MS / 2,
+    advances: true,
+  };
+  supervisor.end();
+  supervisor.begin();
+  simulation.people.suspectNeedlessly();
+  scene.run(FAILOVER_MS);
+}
+
 /** The standby with the most WAL has paused its replay, and a record that it has not replayed is damaged. */
 function damageTheBestStandby(scene: Scene): void {
   const { postgres } = scene.one;

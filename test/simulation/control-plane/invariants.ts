@@ -67,6 +67,8 @@ export class Invariants {
   readonly #toBeRebuilt = new Set<string>();
   /** Nobody was told that these are safe, and somebody has read them. */
   readonly #shown = new Set<WalRecord>();
+  /** The last records of servers that had no rule, and so were rightly open. */
+  readonly #unguarded = new WeakSet<WalRecord>();
   /** Acknowledged records that a fault beyond F1 has taken from the primary, and that no operator has given up. */
   readonly #lost = new Set<WalRecord>();
   /** The leader has released a member because these hosts had its lost commits. Their data stays even if an operator removes them. */
@@ -158,7 +160,8 @@ export class Invariants {
     const admits = postgres.kind === "primary" || postgres.kind === "standby";
     if (!admits || settings?.synchronousStandbyNames == null || settings.isClosed === true) return;
     const last = postgres.wal.at(-1);
-    if (last?.by === name && settings.upstream === null) this.read(host, [last]);
+    if (last?.by === name && settings.upstream === null && !this.#unguarded.has(last))
+      this.read(host, [last]);
   }
 
   /** L1: what a consumer of logical replication got counts like a commit that a client was told of. */
@@ -603,6 +606,11 @@ export class Invariants {
 
   /** After every event. */
   check(): void {
+    for (const { postgres, supervisor } of this.#world.hosts) {
+      const last = postgres.wal.at(-1);
+      if (last !== undefined && supervisor.settings?.synchronousStandbyNames === null)
+        this.#unguarded.add(last);
+    }
     this.#checkTrust();
     this.#checkPledges();
     this.#checkTimelines();

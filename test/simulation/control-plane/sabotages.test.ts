@@ -20,6 +20,7 @@ import {
   restartWithDamagedWal,
   secondFailoverTooSoon,
   slowStandbysAfterThePowerCut,
+  supervisorRestartsDuringPromotion,
 } from "./ambushes.ts";
 import { crashLoop, firstRuleDuringCheckpoint, standbyAheadOfSuccessor } from "./false-confirmations.ts";
 import { bestStandbyStartsLast, promotionStopsShort } from "./hidden-losses.ts";
@@ -67,6 +68,7 @@ const AMBUSHES: Partial<Readonly<Record<Sabotage, Ambush>>> = {
   "give-a-standby-name-twice": replacedStandbyStreamsOn,
   "settle-without-holding": failoverWhileTheCohortShrinks,
   "count-the-new-rule-alone": failoverWhileTheCohortShrinks,
+  "forget-whom-a-supervisor-promoted": supervisorRestartsDuringPromotion,
   "forget-inherited-rules": secondFailoverTooSoon,
   "trust-a-status-of-an-earlier-life": failoversInACongestedNetwork,
   "keep-no-leases": isolatedPrimary,
