@@ -162,8 +162,6 @@ export function postgresOf(name: string, clock: CountingClock): MemberPostgres {
         connections: { allowed: 97, used: 2 },
         ownNames: [],
         foreignSenders: [],
-        idleSession: null,
-        waitingSessions: [],
       },
       databases: { names: ["postgres"], templateTroubles: [], checksumFailure: null },
       tryDatabase: [],
