@@ -7,7 +7,8 @@ import { HANG_MS, TEST_MS_MAX } from "../limits.ts";
 import { ROOT } from "../source-tree.ts";
 import type { Enclose } from "./enclosure.ts";
 import type { Clone } from "./open-clone.ts";
-import { filesOf, type TestRun } from "./parts.ts";
+import { filesOf, needsDebian, startsServers, type TestRun } from "./parts.ts";
+import type { ShareProcessors } from "./processor-shares.ts";
 import { type Ending, isResult, judgeRun, type Verdict } from "./test-report.ts";
 
 /** For a run that was told to end, and for the rest of the output of one that has. */
@@ -19,6 +20,7 @@ const PLAIN_RESULTS = { AGENT: "0", FORCE_COLOR: undefined };
 export interface Surroundings {
   /** Null: the machine allows none. */
   readonly enclose: Enclose | null;
+  readonly shareProcessors?: ShareProcessors;
   /** Where the sources lie that it runs. */
   readonly clone: Clone;
   /** Gets what it says, as it comes. */
@@ -38,7 +40,7 @@ export interface Outcome extends Verdict {
 type Child = Bun.Subprocess<"ignore", "pipe", "pipe">;
 
 export async function runBunTest(run: TestRun, surroundings: Surroundings): Promise<Outcome> {
-  const { clone, enclose, maySkip } = surroundings;
+  const { clone, enclose, shareProcessors, maySkip } = surroundings;
   mkdirSync(REPORTS, { recursive: true });
   // No report that an earlier run has left can be taken for this one's.
   const reportFile = join(REPORTS, `${crypto.randomUUID()}.xml`);
@@ -53,7 +55,8 @@ export async function runBunTest(run: TestRun, surroundings: Surroundings): Prom
     "--reporter=junit",
     `--reporter-outfile=${reportFile}`,
   ];
-  const child = Bun.spawn([...(enclose?.(command, [ROOT, clone.directory]) ?? command)], {
+  const share = shareProcessors?.(startsServers(run) || needsDebian(run) ? "servers" : "computing") ?? [];
+  const child = Bun.spawn([...share, ...(enclose?.(command, [ROOT, clone.directory]) ?? command)], {
     cwd: clone.directory,
     env: {
       ...process.env,

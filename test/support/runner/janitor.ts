@@ -13,6 +13,17 @@ for try in 1 2 3 4 5; do
   sleep 1
 done`;
 
+/** A cgroup can be removed once its last process has ended, which may take a moment, too. */
+const REMOVE_CGROUPS = `
+for try in 1 2 3 4 5; do
+  find "\${1%/*}" -depth -type d -path "$1*" -delete 2>/dev/null && break
+  sleep 1
+done`;
+
+export function removeCgroupsAfterExit(prefix: string): void {
+  afterExit(REMOVE_CGROUPS, prefix);
+}
+
 export function removeAfterExit(directory: string): void {
   afterExit('rm -rf -- "$1"', directory);
 }

@@ -62,6 +62,7 @@ import {
   TEST,
   type TestRun,
 } from "./parts.ts";
+import { findProcessorShares } from "./processor-shares.ts";
 import { MAKE_TEST, MAKE_TEST_FULL, readKeys } from "./result-keys.ts";
 import { RESULTS_DIRECTORY, Results } from "./results.ts";
 import { type Ended, Tally, whenAllHaveEnded } from "./tally.ts";
@@ -229,6 +230,7 @@ async function main(args: string[]): Promise<number> {
     );
   const tally = new Tally({
     enclose: "refusal" in found ? null : found.enclose,
+    shareProcessors: findProcessorShares(),
     cloneOf: (run) => (startsServers(run) ? clone : ownClone),
     stop: interrupted.signal,
     maySkip: !complete,
