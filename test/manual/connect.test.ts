@@ -59,7 +59,7 @@ async function untilAllLeadTo(story: ManualHosts, { name }: DebianHost): Promise
 /** @returns the next primary. Until it has the address, no two hosts have. */
 async function untilMoved(story: ManualHosts, from: DebianHost): Promise<DebianHost> {
   let now: readonly string[] = [];
-  await story.until(`the address has left ${from.name}`, async () => {
+  await story.watchUntil(`the address has left ${from.name}`, async () => {
     // Hosts do not answer at the same moment: two have it at once only if both still have it afterwards.
     const before = await holders(story);
     now = (await holders(story)).filter((name) => before.includes(name));

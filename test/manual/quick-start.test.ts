@@ -1,4 +1,4 @@
-/** docs/guide/quick-start.md, from three hosts without guacamole. */
+/** docs/guide/quick-start.md, from three Debian 13 hosts without guacamole. */
 import { expect } from "bun:test";
 import { basename } from "node:path";
 import { wordingLike } from "../support/wording/wording.ts";
@@ -9,17 +9,14 @@ import { newPassword } from "./runner/terminal.ts";
 const page = new Page("docs/guide/quick-start.md");
 const PASSWORD = "only-on-the-first-day";
 
-describeManual(import.meta.path, {}, (part) => {
+describeManual(import.meta.path, { debian: 13 }, (part) => {
   part("three hosts form a cluster", async (story) => {
     await story.boot();
     const { file } = await story.package;
     for (const host of story.hosts) {
       await page.run("install", host, {
         answers: { "[Y/n]": "" },
-        fill: {
-          "guacamole_VERSION_amd64.deb": basename(host.receive(file)),
-          "postgresql-17": "postgresql-15",
-        },
+        fill: { "guacamole_VERSION_amd64.deb": basename(host.receive(file)) },
       });
       await page.write("host-file", host, { fill: { m1: host.name, "10.0.0.1": host.address } });
       await page.run("start", host);

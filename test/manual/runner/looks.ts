@@ -12,8 +12,7 @@ export const threeOf = (story: ManualHosts) => ({
 
 /** @returns the rows, or why there are none: the server may be down. */
 export async function answerOf(host: DebianHost, text: string, database = "postgres"): Promise<string> {
-  const psql = ["psql", "-h", "/run/postgresql", "-XAtq", "-d", database, "-c", text];
-  const { stdout, stderr } = await host.run(...AS_POSTGRES, ...psql);
+  const { stdout, stderr } = await host.run(...host.psql, "-d", database, "-c", text);
   return `${stdout}${stderr}`.trim();
 }
 

@@ -128,19 +128,7 @@ export class ManualHosts extends DebianCluster {
 
   /** As the superuser on that host. @returns the rows, a line each, with `|` between columns. */
   async sql(host: DebianHost, text: string, database = "postgres"): Promise<string> {
-    const psql = [
-      "psql",
-      "-h",
-      "/run/postgresql",
-      "-XAtq",
-      "-v",
-      "ON_ERROR_STOP=1",
-      "-d",
-      database,
-      "-c",
-      text,
-    ];
-    return (await host.succeed("runuser", "-u", "postgres", "--", "env", "--chdir=/", ...psql)).trim();
+    return (await host.succeed(...host.psql, "-v", "ON_ERROR_STOP=1", "-d", database, "-c", text)).trim();
   }
 }
 

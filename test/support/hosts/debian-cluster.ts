@@ -2,8 +2,13 @@
 import { join } from "node:path";
 import type { ClusterDocument } from "../../../src/api/status/cluster-documents.ts";
 import { ApiClient } from "../../../src/cli/client/client.ts";
-import { createLedgerDatabase } from "../../../src/postgres/ledger-writer.ts";
+import {
+  createLedgerDatabase,
+  type LedgerOptions,
+  type LedgerServer,
+} from "../../../src/postgres/ledger-writer.ts";
 import { ClusterStory, LOGIN } from "../cluster-story.ts";
+import { WAIT_MS_MAX } from "../limits.ts";
 import { Haproxy } from "../status/haproxy.ts";
 import type { DebianImage } from "./debian-base.ts";
 import { type DebianHost, DebianHosts } from "./debian-hosts.ts";
@@ -15,6 +20,9 @@ export const CONFIGURATION = "/etc/guacamole/guacamole.toml";
 const DATA_DIRECTORY = "/var/lib/postgresql/15/orders";
 const POSTGRES_PORT = 5432;
 const API_PORT = 8008;
+const POLL_MS = { min: 100, max: 1_000 };
+/** About 70 commits a second, so that each step of a recipe happens under writes. The fault tests are the ones that race against commits. */
+const WRITER_PAUSE_MS = 25;
 
 export class DebianCluster extends ClusterStory {
   protected readonly all = new DebianHosts();
@@ -36,6 +44,27 @@ export class DebianCluster extends ClusterStory {
   get haproxy(): Haproxy {
     if (this.#haproxy === null) throw new Error("HAProxy does not run yet");
     return this.#haproxy;
+  }
+
+  /** Many conditions here start a program on a host. A slow one is tried less often, so that the wait does not take a whole core. */
+  override async until(what: string, condition: () => Promise<boolean>): Promise<void> {
+    for (let waitedMs = 0; waitedMs < WAIT_MS_MAX;) {
+      const beganMs = performance.now();
+      if (await condition()) return;
+      const pauseMs = Math.min(POLL_MS.max, POLL_MS.min + 3 * (performance.now() - beganMs));
+      await Bun.sleep(pauseMs);
+      waitedMs += pauseMs;
+    }
+    throw new Error(`waited in vain until ${what}`);
+  }
+
+  /** For a condition that also checks what must never happen meanwhile. It is tried often, whatever that costs. */
+  watchUntil(what: string, condition: () => Promise<boolean>): Promise<void> {
+    return super.until(what, condition);
+  }
+
+  override writeTo(servers: readonly LedgerServer[], how: Partial<LedgerOptions> = {}): Promise<void> {
+    return super.writeTo(servers, { pauseMs: WRITER_PAUSE_MS, ...how });
   }
 
   /** For a cluster that is formed by commands. All else is the default. */

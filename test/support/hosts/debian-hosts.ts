@@ -104,6 +104,13 @@ export class DebianHost {
     return `/proc/${this.#init}/root${path}`;
   }
 
+  /** The command for psql as the superuser. Debian's wrapper and `runuser` would take six times as long as psql itself. */
+  get psql(): readonly string[] {
+    const [own] = new Bun.Glob("usr/lib/postgresql/*/bin/psql").scanSync(this.root);
+    const asPostgres = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups"];
+    return [...asPostgres, own === undefined ? "psql" : `/${own}`, "-h", "/run/postgresql", "-XAtq"];
+  }
+
   write(path: string, text: string, mode = 0o644): void {
     mkdirSync(dirname(join(this.root, path)), { recursive: true });
     writeFileSync(join(this.root, path), text, { mode });

@@ -434,7 +434,7 @@ export function needsNewestPostgres({ environment = {} }: TestRun): boolean {
 }
 
 const ON_DEBIAN_13 = pathsOf([
-  ...filesIn(MANUAL, "three-hosts", "keepalived", "moves/from-managed"),
+  ...filesIn(MANUAL, "quick-start", "three-hosts", "keepalived", "moves/from-managed"),
   ...filesIn(PACKAGES, "compose", "defaults-by-compose", "release-images"),
 ]);
 
