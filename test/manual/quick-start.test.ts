@@ -36,7 +36,7 @@ describeManual(import.meta.path, { debian: 13 }, (part) => {
     await page.session("init", story.hosts, {
       answers: newPassword(PASSWORD),
       // A member may be applying a change just then.
-      varying: [/ {2}(?:serving|streaming|configuring)$/],
+      varying: [/ {2,}(?:serving|streaming|configuring)$/],
     });
     await page.session("connect", story.hosts, {
       answers: {
