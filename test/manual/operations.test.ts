@@ -1,16 +1,34 @@
-/** The sample output of docs/guide/operations.md and docs/guide/troubleshooting.md. daily-work.test.ts runs the commands in their tables. */
+/**
+ * The sample output of docs/guide/operations.md and docs/guide/troubleshooting.md, and the recipes that move a member's data to another disk while an
+ * application writes. daily-work.test.ts runs the commands in the tables.
+ */
 import { expect } from "bun:test";
+import type { DebianHost } from "../support/hosts/debian-hosts.ts";
 import { wording } from "../support/wording/wording.ts";
-import { answerOf, threeOf, untilAllStream, untilEachSays } from "./runner/looks.ts";
-import { describeManual } from "./runner/manual-hosts.ts";
-import { Page, succeed } from "./runner/page.ts";
+import { makeM1Primary } from "./runner/example-data.ts";
+import { answerOf, expectSound, threeOf, untilAllStream, untilEachSays } from "./runner/looks.ts";
+import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
+import { addKeys, Page, succeed } from "./runner/page.ts";
 import { newPassword } from "./runner/terminal.ts";
 
 const page = new Page("docs/guide/operations.md", "docs/guide/troubleshooting.md");
+const disks = new Page("docs/guide/operations.md", "docs/reference/cluster-changes.md");
 /** A member may be applying a change just then. */
-const REASON = / {2}(?:serving|streaming|configuring)$/;
+const REASON = / {2,}(?:serving|streaming|configuring)$/;
 /** On a busy host, a part of the impact may not be collected in time. */
 const UNKNOWN = /^.* is not known\b.*$/;
+const MOVED = "/mnt/large/postgresql/orders";
+
+const mountDisk = (host: DebianHost) =>
+  succeed(host, "mkdir /mnt/large && mount -t tmpfs -o mode=755 large /mnt/large");
+const clonesOf = (host: DebianHost, dataDirectory: string) =>
+  succeed(host, `grep -c supervisor.clone.started ${dataDirectory}.guacamole/supervisor.log; true`);
+
+async function expectOnLargeDisk(story: ManualHosts, host: DebianHost): Promise<void> {
+  await expectSound(story);
+  await story.untilWhole();
+  expect(await story.sql(host, "SHOW data_directory")).toBe(MOVED);
+}
 
 describeManual(import.meta.path, {}, (part) => {
   part("m2 becomes the primary", async (story) => {
@@ -86,5 +104,35 @@ describeManual(import.meta.path, {}, (part) => {
     await untilEachSays(story, "SHOW max_connections", "100");
     await page.session("rolling-restart", story.hosts, { varying: [UNKNOWN] });
     await untilEachSays(story, "SHOW max_connections", "300");
+  });
+
+  part(
+    "the primary's data moves behind a link without a clone, and a later clone stays there",
+    async (story) => {
+      const { m1 } = threeOf(story);
+      await story.untilWhole();
+      await makeM1Primary(story);
+      await story.startLedger();
+      await mountDisk(m1);
+      const clones = await clonesOf(m1, story.dataDirectory);
+      await disks.run("larger-disk", m1);
+      await expectOnLargeDisk(story, m1);
+      expect(await clonesOf(m1, story.dataDirectory)).toBe(clones);
+      await disks.inline("rm -r /var/lib/postgresql/orders.old", m1);
+      await succeed(m1, "guacamole member reinit m1 --yes");
+      await expectOnLargeDisk(story, m1);
+      expect(await succeed(m1, `readlink ${story.dataDirectory}`)).toBe(`${MOVED}\n`);
+    },
+  );
+
+  part("a member gets another data-dir without a clone", async (story) => {
+    const { m2 } = threeOf(story);
+    await mountDisk(m2);
+    const clones = await clonesOf(m2, story.dataDirectory);
+    await disks.run("copy-data-dir", m2);
+    addKeys(m2, disks.code("[postgres] data-dir = ").replace("] ", "]\n"));
+    await disks.run("use-data-dir", m2);
+    await expectOnLargeDisk(story, m2);
+    expect(await clonesOf(m2, MOVED)).toBe(clones);
   });
 });
