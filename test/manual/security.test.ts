@@ -9,6 +9,7 @@ import { page as backupPage } from "./runner/backup-steps.ts";
 import { archiveNow, ExampleTable, PASSWORD } from "./runner/example-data.ts";
 import { describeManual, type ManualHosts, tokenIn } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
+import { tellWithdrawals } from "./runner/withdrawal-steps.ts";
 
 const page = new Page("docs/guide/security.md", "docs/reference/access-control.md");
 /** The tests' own end of the hosts' network. */
@@ -65,7 +66,7 @@ async function configure(story: ManualHosts, block: string): Promise<void> {
 describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
   let admin = "";
 
-  part("clients of one network get in without TLS", async (story) => {
+  part("the cluster runs, and a client has a host of its own", async (story) => {
     const m1 = story.host("m1");
     company = new CompanyCa(join(story.directory, "company"));
     // The hosts trust it, by a bundle alone.
@@ -74,7 +75,12 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     await new ExampleTable(story, "orders", "customers").create();
     const client = await story.addHost("client", "10.0.0.7");
     for (const host of [m1, client]) host.write(COMPANY_CA, read(company.rootFile));
+  });
 
+  tellWithdrawals(part);
+
+  part("clients of one network get in without TLS", async (story) => {
+    const m1 = story.host("m1");
     const plain = `password=${PASSWORD} sslmode=disable`;
     expect(await logIn(story, m1, plain)).toContain("no encryption");
     await page.run("without-tls", m1);

@@ -1,11 +1,11 @@
 /** The recipes of docs/guide/security.md that take access away. Each tries the old credential on every member. */
 import { expect } from "bun:test";
-import type { DebianHost } from "../support/hosts/debian-hosts.ts";
-import { ExampleTable, PASSWORD } from "./runner/example-data.ts";
-import { untilEachSays } from "./runner/looks.ts";
-import { describeManual, type ManualHosts, tokenIn } from "./runner/manual-hosts.ts";
-import { Page, succeed } from "./runner/page.ts";
-import { newPassword } from "./runner/terminal.ts";
+import type { DebianHost } from "../../support/hosts/debian-hosts.ts";
+import { PASSWORD } from "./example-data.ts";
+import { untilEachSays } from "./looks.ts";
+import { type describeManual, type ManualHosts, tokenIn } from "./manual-hosts.ts";
+import { Page, succeed } from "./page.ts";
+import { newPassword } from "./terminal.ts";
 
 const page = new Page("docs/guide/security.md");
 
@@ -46,11 +46,9 @@ async function statusesOf(story: ManualHosts, token: string): Promise<string[]> 
   return Promise.all(story.hosts.map(ask));
 }
 
-describeManual(import.meta.path, {}, (part) => {
+/** Declares the parts, for a cluster with the example's role and database, and a host `client`. Afterwards `app` has its password again. */
+export function tellWithdrawals(part: Parameters<Parameters<typeof describeManual>[2]>[0]): void {
   part("a leaked password opens nothing, and its sessions end", async (story) => {
-    await story.startCluster();
-    await new ExampleTable(story, "orders", "customers").create();
-    await story.addHost("client", "10.0.0.7");
     const leaked = { user: "app", password: PASSWORD };
     const endsOfSessions = await openSessions(story, leaked);
 
@@ -58,6 +56,7 @@ describeManual(import.meta.path, {}, (part) => {
     expect(await admitting(story, leaked)).toEqual([]);
     expect(await endsOfSessions()).toEqual(TERMINATED);
     await untilAllAdmit(story, { user: "app", password: "known-to-few" });
+    await succeed(story.host("m1"), `echo ${PASSWORD} | guacamole role password app --stdin`);
   });
 
   part("both passwords of a rotation open nothing", async (story) => {
@@ -120,4 +119,4 @@ describeManual(import.meta.path, {}, (part) => {
     );
     await succeed(m1, "guacamole status --check");
   });
-});
+}
