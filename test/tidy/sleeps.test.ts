@@ -4,7 +4,6 @@ import { readTypeScript } from "../support/source-tree.ts";
 
 /** The test files that sleep outside a loop, each with its reason. */
 const REASONS: Readonly<Record<string, string>> = {
-  "test/e2e/backup/week-of-backups.test.ts": "the leader is killed at a time of the schedule",
   "test/e2e/members/clean-stops.test.ts": "the fault is a checkpoint that stands still for a time",
   "test/e2e/pooler/borne-pauses.test.ts": "the fault is a pause of five seconds",
   "test/e2e/pooler/closed-ports.test.ts": "PgBouncer tells how long a client was idle in whole seconds",
