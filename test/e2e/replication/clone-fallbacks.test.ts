@@ -1,8 +1,8 @@
-/** A backup that is of no use costs one try: then the primary is copied, and the operation says why. */
+/** A backup that is of no use, or whose storage hangs, costs one try: then the primary is copied, and the operation says why. */
 import { expect } from "bun:test";
 import { readFileSync, readlinkSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { BACKUP_TOOLS } from "../../support/backup/backup-tools.ts";
+import { BACKUP_TOOLS, OWN_BACKUPS } from "../../support/backup/backup-tools.ts";
 import {
   aStandby,
   baseBackupsSent,
@@ -10,6 +10,7 @@ import {
   clusterWithDisks,
   diskOf,
   expectEqual,
+  hardGateOf,
   onPrimary,
   openGate,
   reinit,
@@ -96,6 +97,9 @@ for (const tool of BACKUP_TOOLS)
         },
       );
 
+      // The member and the leader do the rest alike for both tools.
+      if (tool !== OWN_BACKUPS) return;
+
       part("the retention waits for a clone whose backup is no longer the newest", async (life) => {
         const [standby, sent] = [await aStandby(life), baseBackupsSent(life)];
         // A backup takes the place of another once later WAL is archived.
@@ -115,6 +119,35 @@ for (const tool of BACKUP_TOOLS)
       part("the operator wants the primary", async (life) => {
         const standby = await aStandby(life);
         expect(await reinit(life, standby, "--from-primary")).not.toContain("backup");
+        await expectEqual(life, standby);
+      });
+
+      part("the storage hangs, and the operator chooses the primary instead", async (life) => {
+        await writeWal(life, 2);
+        const [standby, sent] = [await aStandby(life), baseBackupsSent(life)];
+        await beginHeldClone(life, standby);
+        expect(await reinit(life, standby, "--from-primary")).toEndWith(
+          wording("decision-streams", standby.name),
+        );
+        await expectEqual(life, standby);
+        expect(baseBackupsSent(life)).toBeGreaterThan(sent);
+        openGate(life);
+      });
+
+      part("the storage hangs, commits need the member, and the program does not end", async (life) => {
+        const [standby, other] = await life.standbys();
+        if (standby === undefined || other === undefined) throw new Error("a standby is missing");
+        await beginHeldClone(life, standby, hardGateOf(life));
+        await life.cluster.killEverything(other);
+        await life.until("the primary is copied", async () =>
+          wordingLike("and-commits-need-this-member", wordingLike("no-progress-for", /\d+/)).test(
+            (await life.ask(await life.primary(), "operation", "list", "--output", "json")).stdout,
+          ),
+        );
+        await onPrimary(life, "update account set n = n + 1");
+        expect(life.countEvents(standby, "supervisor.clone.not-removed")).toBe(1);
+        rmSync(hardGateOf(life));
+        await life.cluster.start(other);
         await expectEqual(life, standby);
       });
     },
