@@ -1,9 +1,9 @@
-/** With a schedule, a backup follows whatever leaves the present data without one that restores (M2). With both tools. */
+/** With a schedule, a backup follows whatever leaves the present data without one that restores (M2). */
 import { expect } from "bun:test";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import type { BackupsDocument } from "../../../src/api/backup/backup-documents.ts";
-import { BACKUP_TOOLS } from "../../support/backup/backup-tools.ts";
+import { PGBACKREST } from "../../support/backup/backup-tools.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
 import { wording } from "../../support/wording/wording.ts";
 
@@ -37,66 +37,64 @@ async function loseEverywhere(life: ClusterLife, file: string): Promise<void> {
   }
 }
 
-for (const tool of BACKUP_TOOLS)
-  describeLife(
-    `backups beside the schedule, with ${tool.name}`,
-    tool.makeCluster,
-    (part) => {
-      part("the first one comes at once", async (life) => {
-        await life.bringUp();
-        await tool.setUp(life);
-        await life.command("config", "set", "archive_timeout=2s");
-        await life.command("backup", "set", "--full", "0 0 29 2 *");
-        await life.seen("it is rehearsed by itself", ({ rehearsal }) => rehearsal?.succeeded != null);
-        await untilBackups(life, 1);
-      });
+// The leader decides this alike for both tools, and only with pgBackRest could the next backup be less than a full one.
+describeLife(
+  "backups beside the schedule",
+  PGBACKREST.makeCluster,
+  (part) => {
+    part("the first one comes at once", async (life) => {
+      await life.bringUp();
+      await PGBACKREST.setUp(life);
+      await life.command("config", "set", "archive_timeout=2s");
+      await life.command("backup", "set", "--full", "0 0 29 2 *");
+      await life.seen("it is rehearsed by itself", ({ rehearsal }) => rehearsal?.succeeded != null);
+      await untilBackups(life, 1);
+    });
 
-      part("status warns until the newest one has the cluster state", async (life) => {
-        const untilWarned = (text?: string) =>
-          life.seen(`the warning is: ${text}`, ({ warnings }) => {
-            const warning = warnings.find(({ code }) => code === "backup-key-missing");
-            return text === undefined ? warning === undefined : warning?.text.includes(text) === true;
-          });
-        await untilWarned(wording("there-is-no-key"));
-        await life.command("backup", "key", "create", join(life.cluster.root, "orders.key"));
-        await untilWarned(wording("newest-backup-has-no-cluster"));
-        await life.command("backup", "create");
-        await untilBackups(life, 2);
-        await untilWarned();
-      });
+    part("status warns until the newest one has the cluster state", async (life) => {
+      const untilWarned = (text?: string) =>
+        life.seen(`the warning is: ${text}`, ({ warnings }) => {
+          const warning = warnings.find(({ code }) => code === "backup-key-missing");
+          return text === undefined ? warning === undefined : warning?.text.includes(text) === true;
+        });
+      await untilWarned(wording("there-is-no-key"));
+      await life.command("backup", "key", "create", join(life.cluster.root, "orders.key"));
+      await untilWarned(wording("newest-backup-has-no-cluster"));
+      await life.command("backup", "create");
+      await untilBackups(life, 2);
+      await untilWarned();
+    });
 
-      part("one follows a restore", async (life) => {
-        await life.command("restore", "begin", "--latest", "--yes");
-        await life.untilWhole();
-        await untilBackups(life, 3);
-      });
+    part("one follows a restore", async (life) => {
+      await life.command("restore", "begin", "--latest", "--yes");
+      await life.untilWhole();
+      await untilBackups(life, 3);
+    });
 
-      part("one follows a gap in the archive", async (life) => {
-        const primary = await life.primary();
-        const working = await life.sql(primary, "show archive_command");
-        for (const command of ["true", working]) {
-          await life.command("config", "set", `archive_command=${command}`);
-          await life.sql(primary, "select pg_logical_emit_message(true, 'test', '')");
-          const file = await life.sql(primary, "select pg_walfile_name(pg_switch_wal() - 1)");
-          const isArchived = `select last_archived_wal >= '${file}' from pg_stat_archiver`;
-          await life.until(
-            `${file} counts as archived`,
-            async () => (await life.sql(primary, isArchived)) === "t",
-          );
-          if (command !== working) await loseEverywhere(life, file);
-        }
-        await untilBackups(life, 4);
-        // The older backups still need the lost file, so that warning stays.
-        await life.seen(
-          "the new backup is restorable, and only the gap is warned of",
-          ({ archive, warnings }) => {
-            const codes = warnings
-              .map(({ code }) => code)
-              .filter((code) => /archive|backup-failed/.test(code));
-            return archive?.restorable != null && codes.join() === "archive-unreadable";
-          },
+    part("one follows a gap in the archive", async (life) => {
+      const primary = await life.primary();
+      const working = await life.sql(primary, "show archive_command");
+      for (const command of ["true", working]) {
+        await life.command("config", "set", `archive_command=${command}`);
+        await life.sql(primary, "select pg_logical_emit_message(true, 'test', '')");
+        const file = await life.sql(primary, "select pg_walfile_name(pg_switch_wal() - 1)");
+        const isArchived = `select last_archived_wal >= '${file}' from pg_stat_archiver`;
+        await life.until(
+          `${file} counts as archived`,
+          async () => (await life.sql(primary, isArchived)) === "t",
         );
-      });
-    },
-    tool.refusal,
-  );
+        if (command !== working) await loseEverywhere(life, file);
+      }
+      await untilBackups(life, 4);
+      // The older backups still need the lost file, so that warning stays.
+      await life.seen(
+        "the new backup is restorable, and only the gap is warned of",
+        ({ archive, warnings }) => {
+          const codes = warnings.map(({ code }) => code).filter((code) => /archive|backup-failed/.test(code));
+          return archive?.restorable != null && codes.join() === "archive-unreadable";
+        },
+      );
+    });
+  },
+  PGBACKREST.refusal,
+);
