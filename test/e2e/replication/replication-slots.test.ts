@@ -51,6 +51,21 @@ async function receive(life: ClusterLife, directory: string): Promise<readonly s
 const numbersOf = (files: readonly string[]) =>
   [...new Set(files.map((name) => Number.parseInt(name.slice(16), 16)))].sort((a, b) => a - b);
 
+const untilSlotCount = (life: ClusterLife, members: readonly LocalMember[], count: number) =>
+  life.until(`each has ${count} slots`, async () => {
+    const counts = await Promise.all(
+      members.map((member) => life.sql(member, "SELECT count(*) FROM pg_replication_slots")),
+    );
+    return counts.every((each) => each === String(count));
+  });
+
+/** One standby, and all other members. */
+async function oneStandby(life: ClusterLife): Promise<readonly [LocalMember, readonly LocalMember[]]> {
+  const [standby] = await life.standbys();
+  if (standby === undefined) throw new Error("there is no standby");
+  return [standby, life.cluster.members.filter((member) => member !== standby)];
+}
+
 describeLife(
   "replication slots",
   () => makeCluster(3),
@@ -100,75 +115,62 @@ describeLife(
         return left.every((names) => names === "by_hand");
       });
     });
-  },
-);
 
-const untilSlotCount = (life: ClusterLife, members: readonly LocalMember[], count: number) =>
-  life.until(`each has ${count} slots`, async () => {
-    const counts = await Promise.all(
-      members.map((member) => life.sql(member, "SELECT count(*) FROM pg_replication_slots")),
-    );
-    return counts.every((each) => each === String(count));
-  });
-
-/** One standby, and all other members. */
-async function oneStandby(life: ClusterLife): Promise<readonly [LocalMember, readonly LocalMember[]]> {
-  const [standby] = await life.standbys();
-  if (standby === undefined) throw new Error("there is no standby");
-  return [standby, life.cluster.members.filter((member) => member !== standby)];
-}
-
-describeLife(
-  "replication slots for members",
-  () => makeCluster(3),
-  (part) => {
-    part("spare a standby the clone, although the primary changed while it was away", async (life) => {
-      await life.bringUp("members");
-      await life.startWriting();
-      await life.command("topology", "set", "--member-slots", "yes");
-      await untilAllReady(life);
-      // No disk has room to raise the value beside such a max_wal_size, so only the slots keep WAL.
-      await life.command("config", "set", "wal_keep_size=0", "max_wal_size=1000TB");
-      const [away] = await oneStandby(life);
-      const clones = life.countEvents(away, "supervisor.clone.started");
-      await life.command("member", "stop", away.name);
-      await fill(life);
-      await life.command("switchover");
-      await fill(life);
-      await life.until("the list shows for whom WAL is kept", async () =>
-        regex`${wording("slot-commands-for", away.name)} .* MB`.test(await life.command("slot", "list")),
-      );
-      await life.command("member", "start", away.name);
-      await life.until("no slot keeps a megabyte", async () =>
-        (await listed(life)).every(({ members }) =>
-          members.every(({ keptBytes }) => keptBytes !== null && keptBytes < 2 ** 20),
-        ),
-      );
-      expect(life.countEvents(away, "supervisor.clone.started")).toBe(clones);
-    });
-
-    part("keep no more than max_slot_wal_keep_size, and are there again after the clone", async (life) => {
-      await life.command("config", "set", "max_slot_wal_keep_size=64MB");
-      await life.untilWhole();
-      const [away, others] = await oneStandby(life);
-      const clones = life.countEvents(away, "supervisor.clone.started");
-      await life.cluster.killEverything(away);
-      for (let count = 0; count < 3; count += 1) {
+    part(
+      "slots for members spare a standby the clone, although the primary changed while it was away",
+      async (life) => {
+        await life.command("slot", "remove", "by_hand");
+        await untilSlotCount(life, life.cluster.members, 0);
+        await life.startWriting();
+        await life.command("topology", "set", "--member-slots", "yes");
+        await untilAllReady(life);
+        // No disk has room to raise the value beside such a max_wal_size, so only the slots keep WAL.
+        await life.command("config", "set", "wal_keep_size=0", "max_wal_size=1000TB");
+        const [away] = await oneStandby(life);
+        const clones = life.countEvents(away, "supervisor.clone.started");
+        await life.command("member", "stop", away.name);
         await fill(life);
-        await life.untilWritesGoOn();
-      }
-      await untilSlotCount(life, [await life.primary()], others.length - 1);
-      await life.cluster.start(away);
-      await life.until(
-        "it is cloned",
-        async () => life.countEvents(away, "supervisor.clone.started") > clones,
-      );
-      await life.untilWhole();
-      await untilAllReady(life);
-      await life.expectNothingLost();
-    });
+        await life.command("switchover");
+        await fill(life);
+        await life.until("the list shows for whom WAL is kept", async () =>
+          regex`${wording("slot-commands-for", away.name)} .* MB`.test(await life.command("slot", "list")),
+        );
+        await life.command("member", "start", away.name);
+        await life.until("no slot keeps a megabyte", async () =>
+          (await listed(life)).every(({ members }) =>
+            members.every(({ keptBytes }) => keptBytes !== null && keptBytes < 2 ** 20),
+          ),
+        );
+        expect(life.countEvents(away, "supervisor.clone.started")).toBe(clones);
+      },
+    );
 
-    part("go with their member, and with the setting", async (life) => {
+    part(
+      "they keep no more than max_slot_wal_keep_size, and are there again after the clone",
+      async (life) => {
+        await life.command("config", "set", "max_slot_wal_keep_size=64MB");
+        await life.untilWhole();
+        const [away, others] = await oneStandby(life);
+        const clones = life.countEvents(away, "supervisor.clone.started");
+        await life.cluster.killEverything(away);
+        for (let count = 0; count < 3; count += 1) {
+          await fill(life);
+          await life.untilWritesGoOn();
+        }
+        await untilSlotCount(life, [await life.primary()], others.length - 1);
+        await life.cluster.start(away);
+        await life.until(
+          "it is cloned",
+          async () => life.countEvents(away, "supervisor.clone.started") > clones,
+        );
+        await life.untilWhole();
+        await untilAllReady(life);
+        await life.expectNothingLost();
+        await life.ledger.stop();
+      },
+    );
+
+    part("they go with their member, and with the setting", async (life) => {
       const [leaving, others] = await oneStandby(life);
       await life.command("member", "remove", leaving.name, "--yes");
       await untilSlotCount(life, others, 1);
