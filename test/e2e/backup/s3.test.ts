@@ -27,7 +27,6 @@ const block = (name: string) =>
 const OUTAGES = {
   away: regex`${wording("pgbackrest-cannot-read-repository")}`,
   busy: /503/,
-  refusing: /403/,
 } as const;
 /** By default pgBackRest tries each request for a minute, and each file three times. */
 const IMPATIENT = ["io-timeout=4", "job-retry=0"];
@@ -146,7 +145,8 @@ describeLife(
       await untilWell(life, await stored());
     });
 
-    for (const how of ["away", "busy", "refusing"] as const)
+    // To guacamole a store that refuses is one more that answers with an error. The later parts have it.
+    for (const how of ["away", "busy"] as const)
       part(`wait for a store that is ${how}, say so, and go on by themselves`, async (life) => {
         const before = await stored();
         await during(life, { how }, async () => {
@@ -226,6 +226,7 @@ describeLife(
       await life.until("only the newest backup is left", async () => `${await stored()}` === `${newest}`);
       await untilWell(life, newest);
       await life.expectNothingLost();
+      await life.ledger.stop();
     });
 
     part(
