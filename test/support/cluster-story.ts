@@ -14,6 +14,8 @@ import { WAIT_MS_MAX } from "./limits.ts";
 import { realClock } from "./postgres/postgres-clock.ts";
 
 const POLL_MS = 100;
+/** The writers cost processor time for as long as a story lasts. The fault tests have faster ones. */
+const WRITER_PAUSE_MS = 12;
 export const LOGIN = { username: "ledger", password: "kept-nowhere-but-here", database: "ledger" };
 
 export abstract class ClusterStory {
@@ -97,7 +99,14 @@ export abstract class ClusterStory {
 
   /** From now on rows are written, through everything that happens. The role and its database exist. */
   async writeTo(servers: readonly LedgerServer[], how: Partial<LedgerOptions> = {}): Promise<void> {
-    this.#ledger = new LedgerWriter({ ...LOGIN, servers, writers: 2, pauseMs: 4, clock: realClock, ...how });
+    this.#ledger = new LedgerWriter({
+      ...LOGIN,
+      servers,
+      writers: 2,
+      pauseMs: WRITER_PAUSE_MS,
+      clock: realClock,
+      ...how,
+    });
     await this.#ledger.createTable();
     this.#ledger.start();
     await this.untilWritesGoOn();
