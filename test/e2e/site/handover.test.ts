@@ -1,21 +1,14 @@
-/** Two linked sites on real hosts: handovers to and fro through kills and cuts, and the operator's overrides. */
+/** Two linked sites on real hosts: the link, a handover and the way back, a forced promotion, and the end of the link. */
 import { expect } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { scramVerifier } from "../../../src/base/scram.ts";
 import { describeStory } from "../../support/cluster-story.ts";
 import { NamespaceNetwork } from "../../support/hosts/network-namespaces.ts";
-import { realClock } from "../../support/postgres/postgres-clock.ts";
-import { SeededRandom } from "../../support/seeded-random.ts";
-import { disturbHandover, HANDOVER_STEPS, SITE_FAULTS } from "../../support/site/site-faults.ts";
+import { expectOneHistory, promoteByForce } from "../../support/site/handover-steps.ts";
 import { type Site, TwoSites } from "../../support/site/two-sites.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
 import { wording } from "../../support/wording/wording.ts";
-
-const HANDOVERS = Number(process.env["HANDOVERS"] ?? 10);
-const SEED = Number(process.env["SEED"] ?? 1);
-/** Of each kind, for the medians. */
-const TIMED = Number(process.env["TIMED_HANDOVERS"] ?? 3);
 
 /** An application's `psql` on the site's primary. @returns what it prints, and its errors. */
 async function logIn(site: Site, password: string, database = "postgres"): Promise<string> {
@@ -36,32 +29,6 @@ async function declarePassword(site: Site, password: string): Promise<void> {
   await site.client.patch("/v1/access/roles/:name", { params: { name: "app" }, body });
   await site.until("the password works", async () => (await logIn(site, password)) === "app");
 }
-
-/** The longest time without an acknowledged write while this is done. */
-async function pauseOf(sites: TwoSites, change: () => Promise<unknown>): Promise<number> {
-  await sites.untilSettled();
-  await sites.untilWritesGoOn();
-  const fromMs = realClock.nowMs();
-  await change();
-  await sites.untilWritesGoOn();
-  return Math.round(sites.ledger.longestCommitGapMs(fromMs, realClock.nowMs()));
-}
-
-async function expectOneHistory(sites: TwoSites): Promise<Site> {
-  const writer = await sites.untilSettled();
-  await sites.untilWritesGoOn();
-  await sites.expectNothingLost();
-  for (const site of sites.sites) expect(await sites.lostOf(site, writer)).toEqual([]);
-  return writer;
-}
-
-async function promoteByForce(site: Site): Promise<void> {
-  const { token } = JSON.parse(await site.command("site", "promote", "--dry-run", "--output", "json"));
-  await site.command("site", "promote", "--accept-loss", token);
-  await site.untilWhole();
-}
-
-const median = (all: readonly number[]) => all.toSorted((a, b) => a - b)[Math.floor(all.length / 2)] ?? 0;
 
 describeStory(
   "two linked sites",
@@ -139,71 +106,6 @@ describeStory(
         expect(await logIn(first, "wrong", "ledger")).toBe("app");
       },
     );
-
-    part("a handover pauses writes about as long as a switchover", async (sites) => {
-      const [switchovers, handovers]: [number[], number[]] = [[], []];
-      for (let round = 0; round < TIMED; round += 1) {
-        const writer = await sites.untilSettled();
-        switchovers.push(await pauseOf(sites, () => writer.command("switchover")));
-        handovers.push(await pauseOf(sites, () => writer.command("site", "handover")));
-        expect(await expectOneHistory(sites)).toBe(sites.otherThan(writer));
-      }
-      const ratio = (median(handovers) / median(switchovers)).toFixed(2);
-      process.stdout.write(
-        `pauses in ms: switchovers ${switchovers}, handovers ${handovers}; ratio of the medians ${ratio}\n`,
-      );
-    });
-
-    part(
-      `${HANDOVERS} handovers through kills and cuts lose nothing, and need no new copy`,
-      async (sites) => {
-        const random = new SeededRandom(SEED);
-        const dataIds = sites.sites.map((site) => site.dataIds);
-        let writer = await sites.untilSettled();
-        for (let round = 0, done = 0; done < HANDOVERS; round += 1) {
-          const disturbance = {
-            fault: SITE_FAULTS[round % SITE_FAULTS.length] ?? "cut",
-            step: HANDOVER_STEPS[random.integer(0, HANDOVER_STEPS.length - 1)] ?? "ceded",
-            afterMs: random.integer(0, 60),
-            lastsMs: random.integer(500, 5_000),
-          };
-          await disturbHandover(sites, writer, disturbance);
-          const next = await expectOneHistory(sites);
-          process.stdout.write(`${JSON.stringify(disturbance)} from ${writer.name}: ${next.name} writes\n`);
-          if (next !== writer) done += 1;
-          writer = next;
-          expect(sites.sites.map((site) => site.dataIds)).toEqual(dataIds);
-        }
-      },
-    );
-
-    part("a site that has ceded and gets no answer waits, until an operator promotes it", async (sites) => {
-      const writer = await sites.untilSettled();
-      const other = sites.otherThan(writer);
-      // The cut has to come between the question whether it is ready and the offer, so it may take several attempts.
-      await sites.until("the site is left waiting", async () => {
-        if ((await sites.untilSettled()) !== writer) await other.command("site", "handover");
-        await sites.untilSettled();
-        const { reign } = await writer.now();
-        await sites.beginHandover(writer);
-        sites.cutApart();
-        const { site } = await writer.seen(
-          "it has ceded, or goes on",
-          (seen) => seen.site?.role !== "primary" || (seen.isWritable && seen.reign?.epoch !== reign?.epoch),
-        );
-        if (site?.role === "ceded" && (await other.now()).site?.role === "standby") return true;
-        sites.network.mend();
-        return false;
-      });
-      await writer.seen(
-        "it names the way out",
-        ({ decision }) => decision?.wayOut?.includes("site promote") === true,
-      );
-      await promoteByForce(writer);
-      await sites.untilWritesGoOn();
-      sites.network.mend();
-      expect(await expectOneHistory(sites)).toBe(writer);
-    });
 
     part("after a forced promotion the first site gives way, keeps its fork, and follows", async (sites) => {
       const former = await sites.untilSettled();
