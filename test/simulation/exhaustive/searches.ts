@@ -99,7 +99,6 @@ export const LARGE_SEARCHES = {
     playsLastEpoch: true,
     ...faults(2, "powerCut", "slowStart", "emptyRewind"),
   },
-  "three-heal-one-fault": { ...THREE, playsLastEpoch: true, checksProgress: true, ...anyFaults(1) },
   "three-degrade": {
     ...THREE,
     degrades: true,
@@ -109,8 +108,28 @@ export const LARGE_SEARCHES = {
     ...faults(1, "lateCheckpointer", "cutStream"),
   },
   "zones-two-failovers": { ...ZONES, epochs: 3, ...faults(1, "laggingReplay") },
-  "zones-heal": { ...ZONES, epochs: 3, checksProgress: true },
   "pair-two-faults": { ...PAIR, epochs: 3, commits: 0, ...anyFaults(2) },
+  "pair-first-rule-two-failovers": {
+    ...DEGRADED_PAIR,
+    epochs: 3,
+    ruleChanges: 2,
+    ...faults(2, "interruptedPlan", "lateCheckpointer", "powerCut"),
+  },
+  "pair-three-failovers": { ...PAIR, epochs: 4, ruleChanges: 1 },
+  "four-late-senders": {
+    ...FOUR,
+    k: 2,
+    degrades: true,
+    ruleChanges: 2,
+    ...faults(2, "lateSenders", "cutStream"),
+  },
+  "five-heal": { ...FIVE, checksProgress: true },
+} satisfies Readonly<Record<string, Bounds>>;
+
+/** These six take as long as all large ones together, and no safeguard needs one. `make test-deep PART=largest-searches` runs them. */
+export const LARGEST_SEARCHES = {
+  "three-heal-one-fault": { ...THREE, playsLastEpoch: true, checksProgress: true, ...anyFaults(1) },
+  "zones-heal": { ...ZONES, epochs: 3, checksProgress: true },
   "pair-degrade": {
     ...PAIR,
     degrades: true,
@@ -119,26 +138,15 @@ export const LARGE_SEARCHES = {
     checksProgress: true,
     ...anyFaults(1),
   },
-  "pair-first-rule-two-failovers": {
-    ...DEGRADED_PAIR,
-    epochs: 3,
-    ruleChanges: 2,
-    ...faults(2, "interruptedPlan", "lateCheckpointer", "powerCut"),
-  },
-  "pair-three-failovers": { ...PAIR, epochs: 4, ruleChanges: 1 },
   "four-one-fault": { ...FOUR, ruleChanges: 1, ...anyFaults(1) },
   "four-heal": { ...FOUR, playsLastEpoch: true, checksProgress: true },
-  "four-late-senders": {
-    ...FOUR,
-    k: 2,
-    degrades: true,
-    ruleChanges: 2,
-    ...faults(2, "lateSenders", "cutStream"),
-  },
   "five-one-fault": { ...FIVE, ...anyFaults(1) },
-  "five-heal": { ...FIVE, checksProgress: true },
 } satisfies Readonly<Record<string, Bounds>>;
 
-export const SEARCHES: Readonly<Record<string, Bounds>> = { ...SMALL_SEARCHES, ...LARGE_SEARCHES };
+export const SEARCHES: Readonly<Record<string, Bounds>> = {
+  ...SMALL_SEARCHES,
+  ...LARGE_SEARCHES,
+  ...LARGEST_SEARCHES,
+};
 
 export type SearchName = keyof typeof SMALL_SEARCHES | keyof typeof LARGE_SEARCHES;
