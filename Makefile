@@ -83,7 +83,7 @@ release: export BUILDER_ARGS := --pull=always --no-cache
 RELEASE_TAG = $(subst ~,-,$(RELEASE_VERSION))
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo check audit static format test test-full test-long test-table test-some simulate simulate-long mutants faults soak record record-release record-pages picture bench bench-failover bench-applications bench-api build build-arm64 majors prepare package site release release-key image clean distclean
+.PHONY: help setup demo check audit static format test test-full test-long test-deep test-table test-some simulate simulate-long mutants faults soak record record-release record-pages picture bench bench-failover bench-applications bench-api build build-arm64 majors prepare package site release release-key image clean distclean
 
 help: ## Show this list
 	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/  make \1@\2/p' Makefile | awk -F@ '{ printf "%-20s %s\n", $$1, $$2 }'
@@ -150,9 +150,12 @@ test-full: static build ## Run the linter, the type checker, the quick tests and
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
 	@exec $(RUN_TESTS) $(RUNNER_ARGS) --for-release $(or $(ONLY),test rest)
 
-test-long: build ## Run the long tests (many hours on two cores), without the files that have passed on this source: PART=faults (PART=--help lists them), SHARD=2/8, JOBS=4
+test-long: build ## Run the long tests, which a release needs (hours on two cores), without the files that have passed on this source: PART=faults (PART=--help lists them), SHARD=2/8, JOBS=4
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
 	@exec $(RUN_TESTS) --remember $(addprefix --shard ,$(SHARD)) $(RUNNER_ARGS) $(or $(PART),long)
+
+test-deep: ## Run what is worth its time only now and then, such as the soak's scripts and the largest searches: PART=soak, and the same variables
+	@exec $(MAKE) --no-print-directory test-long PART=$(or $(PART),deep)
 
 test-table: setup ## Show which files of the long tests have passed, have failed or have not run on this source
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null

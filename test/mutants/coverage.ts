@@ -2,7 +2,8 @@
 
 import { existsSync, readFileSync } from "node:fs";
 import { join, posix } from "node:path";
-import { fileByFile, TEST, type TestRun } from "../support/runner/parts.ts";
+import { TEST } from "../support/runner/parts.ts";
+import { fileByFile, type TestRun } from "../support/runner/runs.ts";
 import { ROOT } from "../support/source-tree.ts";
 import type { MutatedFile } from "./mutate.ts";
 import type { Recording } from "./preload.ts";

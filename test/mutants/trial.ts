@@ -1,6 +1,6 @@
 /** Tries one mutant against the tests that reach it, the most promising ones first. */
 
-import type { TestRun } from "../support/runner/parts.ts";
+import type { TestRun } from "../support/runner/runs.ts";
 import type { Reach, Test } from "./coverage.ts";
 import type { Mutant } from "./mutate.ts";
 import { type Ending, namesIn, type Sandbox, type Selection } from "./sandbox.ts";

@@ -74,7 +74,7 @@ function takenFromProse({ path, text }: SourceFile) {
   });
 }
 
-// CI does not run the long tests that use these commands, so a reworded sentence would break one unnoticed.
+// CI runs few of the tests that use these commands, so a reworded sentence would break one unnoticed.
 test("each command that a test takes from the manual's prose still stands there", () => {
   const taken = readTypeScript("test").flatMap(takenFromProse);
   expect(taken.length).toBeGreaterThan(50);

@@ -1,17 +1,11 @@
-/** No test is forgotten: each file runs in `make test-full` or in a part of `make test-long`, and the docs name each part. */
+/** No test is forgotten: each file runs in `make test-full` or in a part of `make test-long` or `make test-deep`, and the docs name each part. */
 
 import { describe, expect, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import {
-  fileByFile,
-  filesOf,
-  LONG_PARTS,
-  REST_OF_FULL,
-  type Runs,
-  runsOf,
-  TEST,
-} from "../support/runner/parts.ts";
+import { NAMED_PARTS, runsOf } from "../support/runner/long-parts.ts";
+import { REST_OF_FULL, TEST } from "../support/runner/parts.ts";
+import { fileByFile, filesOf, type Runs } from "../support/runner/runs.ts";
 import { ROOT, readTypeScript } from "../support/source-tree.ts";
 
 const files = readTypeScript("test")
@@ -19,24 +13,31 @@ const files = readTypeScript("test")
   .filter((path) => path.endsWith(".test.ts"));
 
 const pathsOf = (runs: Runs): readonly string[] => runs.map(({ path }) => path);
-const everything = [TEST, REST_OF_FULL, ...Object.values(LONG_PARTS)].flatMap(pathsOf);
+const everything = [TEST, REST_OF_FULL, ...Object.values(NAMED_PARTS)].flatMap(pathsOf);
 
 describe("the parts of the tests", () => {
   test("contain each file", () => {
     expect(files.length).toBeGreaterThan(100);
-    const run = new Set([TEST, REST_OF_FULL, ...Object.values(LONG_PARTS)].flat().flatMap(filesOf));
+    const run = new Set([TEST, REST_OF_FULL, ...Object.values(NAMED_PARTS)].flat().flatMap(filesOf));
     expect(files.filter((file) => !run.has(file))).toEqual([]);
   });
 
+  test("try each subject on a cluster in CI", () => {
+    const subjectsOf = (paths: readonly string[]) =>
+      new Set(paths.flatMap((path) => /^test\/e2e\/([^/]+)\//.exec(path)?.[1] ?? []));
+    const tried = subjectsOf([...TEST, ...REST_OF_FULL].flatMap(filesOf));
+    expect([...subjectsOf(files).difference(tried)]).toEqual([]);
+  });
+
   test("name only existing files", () => {
-    const left = [TEST, REST_OF_FULL, ...Object.values(LONG_PARTS)]
+    const left = [TEST, REST_OF_FULL, ...Object.values(NAMED_PARTS)]
       .flat()
       .flatMap(({ without = [] }) => without);
     expect([...everything, ...left].filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
   });
 
   test("run no file twice in the same way", () => {
-    const runs = fileByFile([TEST, REST_OF_FULL, ...Object.values(LONG_PARTS)].flat());
+    const runs = fileByFile([TEST, REST_OF_FULL, ...Object.values(NAMED_PARTS)].flat());
     const ways = runs.map(
       ({ path, environment = {} }) => `${path} ${Object.entries(environment).toSorted()}`,
     );
@@ -52,6 +53,6 @@ describe("the parts of the tests", () => {
 
   test("are in the manual", () => {
     const docs = readFileSync(join(ROOT, "docs/development.md"), "utf8");
-    expect(Object.keys(LONG_PARTS).filter((name) => !docs.includes(`\`${name}\``))).toEqual([]);
+    expect(Object.keys(NAMED_PARTS).filter((name) => !docs.includes(`\`${name}\``))).toEqual([]);
   });
 });

@@ -6,6 +6,8 @@ import { describeStory } from "../../support/cluster-story.ts";
 import { NEWEST, UpgradedLife, upgradedFrom } from "../../support/major-upgrade/upgraded-life.ts";
 import { wording } from "../../support/wording/wording.ts";
 
+const FROM = (process.env["UPGRADED_FROM"] ?? "15,17").split(",").map(Number);
+
 const IDENTITY = [
   ["certificates", "ca"],
   ["token", "list"],
@@ -22,7 +24,7 @@ const LOGIN_TRIGGER = `CREATE TABLE public.logins (at timestamptz); CREATE FUNCT
 const NEW_PARAMETER = NEWEST.major < 19 ? "io_workers" : "io_min_workers";
 const HALVES_LOCKS = NEWEST.major >= 19;
 
-for (const from of new Set([15, 17].map(upgradedFrom))) {
+for (const from of new Set(FROM.map(upgradedFrom))) {
   let contents = "";
   describeStory(
     `from PostgreSQL ${from} to the newest`,

@@ -15,7 +15,7 @@ export interface Shape {
   readonly members?: number;
   /** `postgres` if it does not say. */
   readonly image?: DebianImage;
-  /** 12 if it does not say. `debianOf` of `parts.ts` has to say the same, so that the runner makes that image. */
+  /** 12 if it does not say. `debianOf` of `needs.ts` has to say the same, so that the runner makes that image. */
   readonly debian?: DebianRelease;
   /** Of the data; that of Debian's own PostgreSQL if it does not say. */
   readonly major?: number;

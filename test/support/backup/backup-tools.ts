@@ -75,7 +75,10 @@ export const PGBACKREST: BackupTool = {
 };
 
 /** The tools that a test tries in turn. A run with another pgBackRest would learn nothing new from guacamole's own backups. */
-export const BACKUP_TOOLS: readonly BackupTool[] = WANTED === null ? [OWN_BACKUPS, PGBACKREST] : [PGBACKREST];
+export const BACKUP_TOOLS: readonly BackupTool[] = [
+  ...(WANTED === null ? [OWN_BACKUPS] : []),
+  ...(process.env["GUACAMOLE_TEST_PGBACKREST"] === "none" ? [] : [PGBACKREST]),
+];
 
 const otherPrograms = new WeakMap<LocalCluster, string>();
 

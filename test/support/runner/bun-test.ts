@@ -6,9 +6,10 @@ import { wantedPgBackRest } from "../backup/later-pgbackrest.ts";
 import { HANG_MS, TEST_MS_MAX } from "../limits.ts";
 import { ROOT } from "../source-tree.ts";
 import type { Enclose } from "./enclosure.ts";
+import { needsDebian, startsServers } from "./needs.ts";
 import type { Clone } from "./open-clone.ts";
-import { filesOf, needsDebian, startsServers, type TestRun } from "./parts.ts";
 import type { ShareProcessors } from "./processor-shares.ts";
+import { filesOf, type TestRun } from "./runs.ts";
 import { type Ending, isResult, judgeRun, type Verdict } from "./test-report.ts";
 
 /** For a run that was told to end, and for the rest of the output of one that has. */

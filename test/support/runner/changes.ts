@@ -5,7 +5,7 @@
 
 import { basename, dirname } from "node:path";
 import { readTypeScript, type SourceFile } from "../source-tree.ts";
-import type { Runs } from "./parts.ts";
+import type { Runs } from "./runs.ts";
 
 /** These check the layers and the form of the whole repository, in a few seconds. */
 const ALWAYS = /^test\/tidy\/(?:architecture|form|loops|owners|parts|sleeps|words)\.test\.ts$/;

@@ -1,8 +1,8 @@
 /** The long parts, file by file: which of them are still to run on this content, and the table of all. */
 
 import { type Share, shareOf } from "../share.ts";
-import type { Runs, TestRun } from "./parts.ts";
 import { type Results, type Standing, standingOf, type Try } from "./results.ts";
+import type { Runs, TestRun } from "./runs.ts";
 import type { Ended } from "./tally.ts";
 import { add, type Counts, NOTHING } from "./test-report.ts";
 

@@ -9,10 +9,11 @@ import { patchedTagOf } from "../../../src/packaging/release/patch-release.ts";
 import { REQUIRED_MAJORS } from "../postgres/find-postgres.ts";
 import { allMajors } from "../postgres/postgres-majors.ts";
 import { parseShare } from "../share.ts";
+import { LONG_PARTS } from "./long-parts.ts";
 import { LongRun } from "./long-run.ts";
-import { fileByFile, LONG_PARTS, type Runs } from "./parts.ts";
 import { MAKE_TEST, MAKE_TEST_FULL, readKeys } from "./result-keys.ts";
 import { RESULTS_DIRECTORY, Results } from "./results.ts";
+import { fileByFile, type Runs } from "./runs.ts";
 
 export const PATCH_PARTS: ReadonlyMap<string, Runs> = new Map([
   ["test", [MAKE_TEST]],

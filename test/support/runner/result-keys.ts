@@ -1,6 +1,6 @@
 /** The names under which results are kept. A name follows from what was tested, and from nothing of the machine or the clone. */
 
-import type { TestRun } from "./parts.ts";
+import type { TestRun } from "./runs.ts";
 import { type Environment, TestedContent } from "./tested-content.ts";
 
 /** Each of these two depths has one result, which depends on every file. The second includes the static checks. */

@@ -34,13 +34,10 @@ import { ROOT } from "../source-tree.ts";
 import { fetchNeighbours } from "../status/patroni-neighbours.ts";
 import { runsForChanges } from "./changes.ts";
 import { findEnclosure } from "./enclosure.ts";
+import { NAMED_PARTS, partsNamed, runsOf, runsOfPart } from "./long-parts.ts";
 import { LongRun } from "./long-run.ts";
-import { COMPANIONS, fetchNewest, isWanted } from "./newest-companions.ts";
-import { openClone, ownClone } from "./open-clone.ts";
 import {
   debianOf,
-  fileByFile,
-  LONG_PARTS,
   needsApplications,
   needsClientGenerators,
   needsDebian,
@@ -54,26 +51,28 @@ import {
   needsPgvector,
   needsRelease,
   needsSeaweedFs,
-  REST_OF_FULL,
-  type Runs,
-  runsOf,
-  runsOfPart,
   startsServers,
-  TEST,
-  type TestRun,
-} from "./parts.ts";
+} from "./needs.ts";
+import { COMPANIONS, fetchNewest, isWanted } from "./newest-companions.ts";
+import { openClone, ownClone } from "./open-clone.ts";
+import { REST_OF_FULL, TEST } from "./parts.ts";
 import { findProcessorShares } from "./processor-shares.ts";
 import { MAKE_TEST, MAKE_TEST_FULL, readKeys } from "./result-keys.ts";
 import { RESULTS_DIRECTORY, Results } from "./results.ts";
+import { fileByFile, type Runs, type TestRun } from "./runs.ts";
 import { type Ended, Tally, whenAllHaveEnded } from "./tally.ts";
 import { add, closingLine, isSuccess } from "./test-report.ts";
 
 const USAGE = `usage: bun test/support/runner/run-tests.ts [OPTION…] NAME|PATH…
 
-NAME is test, rest (what make test-full adds), long (all that these leave out), or a part of it: ${Object.keys(LONG_PARTS).join(", ")}.
+NAME is test, rest (what make test-full adds), long (what a release needs beside these), deep (what is run now and then), or a part.
+
+The parts of long are ${partsNamed("long").join(", ")}.
+
+The parts of deep are ${partsNamed("deep").join(", ")}.
 
   --jobs N                so many runs at once: by default one and a half for each core, but one if only paths are named
-  --remember              of long parts: keep each file's result, run only files that have none or have failed, and print a table
+  --remember              of parts: keep each file's result, run only files that have none or have failed, and print a table
   --shard N/OF            with --remember: only this machine's share of the files, such as 2/8
   --table                 with --remember: run nothing
   --for-release           of test, and of rest after the static checks: keep their results, which make release asks for
@@ -121,8 +120,7 @@ function prepare(fetchPrograms: () => void): void {
 }
 
 function chosen(names: readonly string[]): Runs {
-  return names.flatMap((name) => {
-    if (name === "long") return chosen(Object.keys(LONG_PARTS));
+  return names.flatMap(partsNamed).flatMap((name) => {
     const runs = runsOfPart(name);
     if (runs === null && !existsSync(join(ROOT, name)))
       throw new Error(`'${name}' is no part, file or folder\n\n${USAGE}`);
@@ -136,19 +134,17 @@ function jobsFor(names: readonly string[], wanted: string | undefined): number {
     if (!/^[1-9]\d*$/.test(wanted)) throw new Error(`'${wanted}' is no number of jobs`);
     return Number(wanted);
   }
-  if (names.every((name) => name !== "long" && runsOfPart(name) === null)) return 1;
+  if (names.flatMap(partsNamed).every((name) => runsOfPart(name) === null)) return 1;
   return Math.ceil(Math.min(JOBS_PER_CORE * availableParallelism(), totalmem() / BYTES_PER_JOB));
 }
 
 /** @throws {Error} if a name is no long part. */
 function longRunOf(names: readonly string[], shard: string, maySkip: boolean): LongRun {
   const parts = new Map(
-    names
-      .flatMap((name) => (name === "long" ? Object.keys(LONG_PARTS) : [name]))
-      .map((name) => {
-        if (!Object.hasOwn(LONG_PARTS, name)) throw new Error(`'${name}' is no long part\n\n${USAGE}`);
-        return [name, fileByFile(LONG_PARTS[name] ?? [])];
-      }),
+    names.flatMap(partsNamed).map((name) => {
+      if (!Object.hasOwn(NAMED_PARTS, name)) throw new Error(`'${name}' is no long part\n\n${USAGE}`);
+      return [name, fileByFile(NAMED_PARTS[name] ?? [])];
+    }),
   );
   return rememberedRun(parts, shard, maySkip);
 }

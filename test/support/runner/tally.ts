@@ -2,7 +2,7 @@
 
 import { runBunTest, type Surroundings } from "./bun-test.ts";
 import type { Clone } from "./open-clone.ts";
-import type { Runs, TestRun } from "./parts.ts";
+import type { Runs, TestRun } from "./runs.ts";
 import { add, type Counts, closingLine, NOTHING } from "./test-report.ts";
 
 /** How a run has ended. */

@@ -1,6 +1,6 @@
 /** What a run of `bun test` says of itself in its JUnit report: how many passed, and the story of each that did not. */
 
-import type { TestRun } from "./parts.ts";
+import type { TestRun } from "./runs.ts";
 
 export interface Counts {
   readonly passed: number;

@@ -1,7 +1,7 @@
 /** Which tests `make check` runs for a change. */
 import { expect, test } from "bun:test";
 import { runsForChanges } from "../../support/runner/changes.ts";
-import { filesOf } from "../../support/runner/parts.ts";
+import { filesOf } from "../../support/runner/runs.ts";
 
 const chosenFor = (...changed: string[]) => runsForChanges(changed).flatMap(filesOf);
 

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { HANG_MS } from "../../support/limits.ts";
 import { findEnclosure } from "../../support/runner/enclosure.ts";
 import { ownClone } from "../../support/runner/open-clone.ts";
-import type { TestRun } from "../../support/runner/parts.ts";
+import type { TestRun } from "../../support/runner/runs.ts";
 import { Tally, type TallySettings } from "../../support/runner/tally.ts";
 import { closingLine } from "../../support/runner/test-report.ts";
 
