@@ -2,6 +2,7 @@
 
 import { expect } from "bun:test";
 import { appendFileSync } from "node:fs";
+import type { FailoverDocument } from "../../../src/api/failover/failover-documents.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 
 /** Four with PostgreSQL and a witness, so that a majority is left without the two that will die. */
@@ -17,8 +18,9 @@ describeLife(
   makeClusterWithOutsider,
   (part) => {
     const onM3 = (life: ClusterLife, ...args: string[]) => life.ask(life.cluster.member("m3"), ...args);
-    const offerOf = async (life: ClusterLife) =>
-      JSON.parse((await onM3(life, "explain", "--output", "json")).stdout).lossOffer;
+    const explained = async (life: ClusterLife) =>
+      JSON.parse((await onM3(life, "explain", "--output", "json")).stdout);
+    const offerOf = async (life: ClusterLife) => (await explained(life)).lossOffer;
     let firstToken = "";
 
     part("the offer names the member that has more, with the command that admits it", async (life) => {
@@ -35,7 +37,9 @@ describeLife(
       );
       await Promise.all([life.cluster.killEverything(m1), life.cluster.killEverything(m2)]);
       await life.until("m4 is compared", async () => (await offerOf(life))?.alternatives[0]?.wal === "more");
-      const offer = await offerOf(life);
+      const { lossOffer: offer, ...held } = await explained(life);
+      expect(held).toMatchObject({ outcome: "held", reason: "waiting-for-pledges" });
+      expect(held.wayOut).toContain("--accept-loss");
       expect(offer.member).toBe("m3");
       firstToken = offer.token;
       for (const command of [["explain"], ["failover", "--accept-loss"]]) {
@@ -58,6 +62,14 @@ describeLife(
       }
     });
 
+    part("nobody is promoted without a token, or with a wrong one", async (life) => {
+      const { token } = await offerOf(life);
+      const wrong = token.replace(/.$/, token.endsWith("0") ? "1" : "0");
+      for (const args of [[], [wrong]])
+        expect((await onM3(life, "failover", "--accept-loss", ...args)).exitCode).not.toBe(0);
+      expect((await life.now()).reign).toMatchObject({ epoch: 1 });
+    });
+
     part("it is promoted by its name, and the commit reaches the other member", async (life) => {
       const { token } = await offerOf(life);
       expect(await onM3(life, "failover", "m4", "--accept-loss", token)).toMatchObject({ exitCode: 0 });
@@ -67,6 +79,21 @@ describeLife(
         "m3 has the commit",
         async () => (await life.sql(m3, "SELECT to_regclass('kept')")) === "kept",
       );
+    });
+
+    part("the lost members rejoin, and the history shows the accepted loss", async (life) => {
+      for (const name of ["m1", "m2"]) await life.cluster.start(life.cluster.member(name));
+      const { reign } = await life.seen(
+        "all have come back",
+        ({ isWritable, members }) =>
+          isWritable &&
+          members.filter(({ role, state }) => role === "standby" && state === "streaming").length === 3,
+      );
+      expect(reign).toMatchObject({ primary: "m4", epoch: 2 });
+      const [newest]: FailoverDocument[] = JSON.parse(
+        (await onM3(life, "history", "--output", "json")).stdout,
+      );
+      expect(newest).toMatchObject({ from: "m1", to: "m4", loss: expect.any(String) });
     });
   },
 );
