@@ -1,11 +1,13 @@
-/** Members come, go, are replaced, and vote, while clients write. */
+/** Members come, go, move, are replaced, and vote, while clients write. */
 
 import { expect } from "bun:test";
+import { join } from "node:path";
 import type { ConsensusDocument } from "../../../src/api/members/consensus-documents.ts";
 import type { ClusterDocument } from "../../../src/api/status/cluster-documents.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster, movePeerPort } from "../../support/cluster-life.ts";
 import { replaceMachine } from "../../support/hosts/new-machine.ts";
+import { guacamole } from "../../support/tested-binary.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const EXIT_REMOVED = 77;
@@ -127,6 +129,27 @@ describeLife(
       await life.expectNothingLost();
     });
 
+    // The usual move is in test/manual.
+    part(
+      "all hosts get new addresses, also one that was away when another machine was replaced",
+      async (life) => {
+        const primary = await life.primary();
+        const [away, lost] = life.cluster.members.filter((member) => member !== primary);
+        if (away === undefined || lost === undefined) throw new Error("two standbys");
+        await life.cluster.killEverything(away);
+        await replaceMachine(life, lost, primary);
+        await life.seen("the former machine is forgotten", ({ members }) => members.length === 5);
+
+        const moved = life.cluster.members.map(
+          (member) => `${member.name}=127.0.0.1:${movePeerPort(member)}`,
+        );
+        await tellAll(life, moved);
+        await life.untilWhole();
+        await life.untilWritesGoOn();
+        await life.expectNothingLost();
+      },
+    );
+
     part(
       "a standby is removed: from the cohort and from the Raft group, then it is stopped and told so",
       async (life) => {
@@ -192,4 +215,19 @@ describeLife(
 async function membersOf(life: ClusterLife): Promise<readonly LocalMember[]> {
   const present = names(await life.now());
   return life.cluster.members.filter(({ name }) => present.includes(name));
+}
+
+/** The same line on every host, while guacamole is stopped there. Then all know where each one is. */
+async function tellAll(life: ClusterLife, moved: readonly string[]): Promise<void> {
+  const { members } = life.cluster;
+  await Promise.all(members.map((member) => life.cluster.killMemberProcess(member)));
+  for (const { directory } of members) {
+    const dataDir = join(directory, "member");
+    const told = await guacamole("recover", "set-address", ...moved, "--data-dir", dataDir);
+    expect(told).toMatchObject({ exitCode: 0 });
+  }
+  await Promise.all(members.map((member) => life.cluster.start(member)));
+  await life.seen("each member is known by its new address", ({ members: seen }) =>
+    moved.every((each) => seen.some(({ name, peerAddress }) => each === `${name}=${peerAddress}`)),
+  );
 }
