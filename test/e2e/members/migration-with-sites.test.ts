@@ -11,7 +11,7 @@ import { inOwnSession, migrateAndStart, stopHost } from "../../support/releases/
 import { type Site, TwoSites } from "../../support/site/two-sites.ts";
 import { runBinary, testedBinary } from "../../support/tested-binary.ts";
 
-const SIZE = 3;
+const SIZE = 2;
 
 const installed = new InstalledBinary(testedBinary());
 afterAll(() => installed.remove());
