@@ -1,11 +1,14 @@
-/** Every server gets the module that holds cancel requests back, and starts without it where it must (`roadmap/0030-held-cancels.md`). */
+/** Every server gets the module that holds cancel requests back, and starts without it where it must or shall (`roadmap/0030-held-cancels.md`). */
 import { expect } from "bun:test";
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { CANCEL_RISK } from "../../../src/api/failover/cancel-hold-texts.ts";
+import type { HostFinding } from "../../../src/cli/members/host-finding.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { HOLD_CANCEL_FILE } from "../../../src/postgres/failover/hold-cancel.ts";
 import { type ClusterLife, describeLife, makeCluster, stateDirectoryOf } from "../../support/cluster-life.ts";
 import { compileLibrary } from "../../support/postgres/test-library.ts";
+import { guacamole } from "../../support/tested-binary.ts";
 
 const LIBRARIES = "shared_preload_libraries";
 const moduleOf = (member: LocalMember) => join(stateDirectoryOf(member), HOLD_CANCEL_FILE);
@@ -32,6 +35,22 @@ const libraryThatMustComeFirst = (directory: string) =>
     join(directory, "first.so"),
     "extern void _exit(int); void _PG_init(void) { if (ProcessUtility_hook) _exit(1); }",
   );
+
+/** Loses the primary's host, and returns what the history says of that failover. */
+async function loseThePrimary(life: ClusterLife, number: number): Promise<string> {
+  const primary = await life.primary();
+  // A member that outlived its server for a moment could report where that server's WAL ends.
+  life.cluster.freezeEverything(primary);
+  await life.cluster.killEverything(primary);
+  await life.successorOf(primary);
+  await life.cluster.start(primary);
+  await life.until("the old primary has rejoined", () => life.cluster.isWhole());
+  return life.command("history", "show", String(number));
+}
+
+async function nextNumber(life: ClusterLife): Promise<number> {
+  return JSON.parse(await life.command("history", "list", "--output", "json")).length + 1;
+}
 
 describeLife(
   "the module that holds cancel requests back",
@@ -83,10 +102,39 @@ describeLife(
       },
     );
 
+    part("is known to doctor, and the history says that a failover has lost nothing", async (life) => {
+      const { configPath } = await life.primary();
+      const { stdout } = await guacamole("doctor", "--config", configPath, "--output", "json");
+      const findings: HostFinding[] = JSON.parse(stdout);
+      expect(findings.find(({ detail }) => detail.includes("cancel requests"))?.state).toBe("good");
+      expect(await loseThePrimary(life, 1)).toMatch(/No acknowledged commit/);
+    });
+
+    part("turned off, needs a restart, and a failover may then lose cancelled commits", async (life) => {
+      expect(await life.command("topology", "set", "--hold-cancels", "no")).toContain(CANCEL_RISK);
+      await life.command("restart", "--pending-only", "--strategy", "in-place", "--yes");
+      await life.seen("no server has it", ({ members }) =>
+        members.every((each) => each.holdsCancels === false),
+      );
+      expect(await loseThePrimary(life, await nextNumber(life))).toContain("member forks");
+    });
+
+    part("turned on again, is warned of until the restart that the warning names", async (life) => {
+      await life.command("topology", "set", "--hold-cancels", "yes");
+      await life.seen("the warning", ({ warnings }) =>
+        warnings.some(({ code }) => code === "cancels-unheld"),
+      );
+      await life.command("restart", "--pending-only", "--yes");
+      await life.untilNoWarning(/cancels-unheld/);
+      expect(await life.command("history", "show", String((await nextNumber(life)) - 1))).not.toContain(
+        "member forks",
+      );
+    });
+
     part(
       "Y13: is not displaced by ALTER SYSTEM, and yields to a library that objects to it",
       async (life) => {
-        const primary = await life.primary();
+        const [primary, { failoverCount }] = [await life.primary(), await life.now()];
         await life.sql(primary, `ALTER SYSTEM SET ${LIBRARIES} = 'auto_explain'`);
         await restart(life, primary);
         expect([hasModule(primary), await life.sql(primary, `SHOW ${LIBRARIES}`)]).toEqual([
@@ -99,7 +147,7 @@ describeLife(
         await restart(life, primary);
         expect(hasModule(primary)).toBe(false);
         expect(await life.sql(primary, `SHOW ${LIBRARIES}`)).toContain(library);
-        expect(await life.now()).toMatchObject({ failoverCount: 0 });
+        expect(await life.now()).toMatchObject({ failoverCount });
       },
     );
   },
