@@ -194,40 +194,6 @@ describeLife(
   },
 );
 
-describeLife(
-  "what a removed member leaves behind",
-  () => makeCluster(2),
-  (part) => {
-    part("its certificate opens no session, and its open sessions end", async (life) => {
-      await life.bringUp("orders");
-      const primary = await life.primary();
-      const [standby] = await life.standbys();
-      if (standby === undefined) throw new Error("there are two members");
-      // The member erases its key, and this copy outlasts that.
-      const copy = join(standby.directory, "copy");
-      await Bun.$`mkdir ${copy} && cp -p ${stateDirectoryOf(standby)}/server.{crt,key} ${copy}`;
-      expect(await sqlAsMember(copy, primary, "SELECT 'in'")).toBe("in");
-      const standing = sqlAsMember(copy, primary, "SELECT pg_sleep('infinity')");
-      const removed = await life.ask(primary, "member", "remove", standby.name);
-      expect(removed.exitCode).toBe(0);
-      await life.until("its certificate is refused", async () =>
-        (await sqlAsMember(copy, primary, "SELECT 1")).includes("certificate authentication failed"),
-      );
-      expect(await standing).toContain("terminating connection due to administrator command");
-    });
-  },
-);
-
-/** What a server answers to whoever has a member's files. */
-async function sqlAsMember(files: string, server: LocalMember, text: string): Promise<string> {
-  const place = `host=127.0.0.1 port=${server.postgresPort} user=guacamole_replicator dbname=postgres`;
-  const proof = `sslmode=require sslcert=${files}/server.crt sslkey=${files}/server.key`;
-  const psql = [join(newestPostgres().binDirectory, "psql"), "-XAtwqc", text, `${place} ${proof}`];
-  const run = Bun.spawn(psql, { env: bareEnvironment(), stdout: "pipe", stderr: "pipe" });
-  const said = await Promise.all([run.stdout.text(), run.stderr.text()]);
-  return said.join("").trim();
-}
-
 function ask(
   member: LocalMember,
   scope: Scope,

@@ -1,12 +1,12 @@
-/** A removed member erases the cluster's secrets, and keeps PostgreSQL's data usable. */
+/** A removed member erases the cluster's secrets, loses its access, and keeps PostgreSQL's data usable. */
 import { expect } from "bun:test";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ReleaseResult } from "../../../src/cli/adopt/released.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { runAs } from "../../support/adopt/old-servers.ts";
-import { describeLife, makeCluster, stateDirectoryOf } from "../../support/cluster-life.ts";
-import { guacamole } from "../../support/tested-binary.ts";
+import { describeLife, makeCluster, newestPostgres, stateDirectoryOf } from "../../support/cluster-life.ts";
+import { bareEnvironment, guacamole } from "../../support/tested-binary.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const SECRET = "s3cret-of-the-test";
@@ -30,6 +30,16 @@ function secretsOf(member: LocalMember): readonly string[] {
     SECRET,
     ...[...files, join(stateDirectoryOf(member), "member.pgpass")].map((file) => readFileSync(file, "utf8")),
   ];
+}
+
+/** What a server answers to whoever has a member's files. */
+async function sqlAsMember(files: string, server: LocalMember, text: string): Promise<string> {
+  const place = `host=127.0.0.1 port=${server.postgresPort} user=guacamole_replicator dbname=postgres`;
+  const proof = `sslmode=require sslcert=${files}/server.crt sslkey=${files}/server.key`;
+  const psql = [join(newestPostgres().binDirectory, "psql"), "-XAtwqc", text, `${place} ${proof}`];
+  const run = Bun.spawn(psql, { env: bareEnvironment(), stdout: "pipe", stderr: "pipe" });
+  const said = await Promise.all([run.stdout.text(), run.stderr.text()]);
+  return said.join("").trim();
 }
 
 describeLife(
@@ -72,24 +82,37 @@ describeLife(
       );
     });
 
-    part("loses them at once if it runs, and its data starts without guacamole", async (life) => {
-      const primary = await life.primary();
-      const names = (await life.now()).members.map(({ name }) => name);
-      const gone = life.cluster.member(names.find((name) => name !== primary.name) ?? "");
-      const secrets = secretsOf(gone);
-      const removed = await life.ask(primary, "member", "remove", gone.name);
-      expect(removed.stdout).toContain(wording("has-erased-cluster-secrets", gone.name));
-      expect(await gone.process?.exited).toBe(77);
-      expect(filesWith(gone, secrets)).toEqual([]);
-      expect(existsSync(ownFile(gone, "guacamole.db"))).toBe(false);
-      await expect(life.cluster.start(gone)).rejects.toThrow(wording("was-removed-from-its-cluster"));
+    part(
+      "loses them and its sessions at once if it runs, and its data starts without guacamole",
+      async (life) => {
+        const primary = await life.primary();
+        const names = (await life.now()).members.map(({ name }) => name);
+        const gone = life.cluster.member(names.find((name) => name !== primary.name) ?? "");
+        const secrets = secretsOf(gone);
+        // The member erases its key, and this copy outlasts that.
+        const copy = join(gone.directory, "copy");
+        await Bun.$`mkdir ${copy} && cp -p ${stateDirectoryOf(gone)}/server.{crt,key} ${copy}`;
+        expect(await sqlAsMember(copy, primary, "SELECT 'in'")).toBe("in");
+        const standing = sqlAsMember(copy, primary, "SELECT pg_sleep('infinity')");
 
-      const released = await guacamole("release", "--config", gone.configPath, "--yes", "--output", "json");
-      expect(released).toMatchObject({ exitCode: 0 });
-      const [, ...options] = (JSON.parse(released.stdout) as ReleaseResult).startCommand.split(" ");
-      runAs(life, "pg_ctl", ...options, "-w");
-      expect(await life.sql(gone, "TABLE kept")).toBe("7");
-      runAs(life, "pg_ctl", "-D", gone.dataDirectory, "stop");
-    });
+        const removed = await life.ask(primary, "member", "remove", gone.name);
+        expect(removed.stdout).toContain(wording("has-erased-cluster-secrets", gone.name));
+        expect(await gone.process?.exited).toBe(77);
+        await life.until("its certificate is refused", async () =>
+          (await sqlAsMember(copy, primary, "SELECT 1")).includes("certificate authentication failed"),
+        );
+        expect(await standing).toContain("terminating connection due to administrator command");
+        expect(filesWith(gone, secrets)).toEqual([]);
+        expect(existsSync(ownFile(gone, "guacamole.db"))).toBe(false);
+        await expect(life.cluster.start(gone)).rejects.toThrow(wording("was-removed-from-its-cluster"));
+
+        const released = await guacamole("release", "--config", gone.configPath, "--yes", "--output", "json");
+        expect(released).toMatchObject({ exitCode: 0 });
+        const [, ...options] = (JSON.parse(released.stdout) as ReleaseResult).startCommand.split(" ");
+        runAs(life, "pg_ctl", ...options, "-w");
+        expect(await life.sql(gone, "TABLE kept")).toBe("7");
+        runAs(life, "pg_ctl", "-D", gone.dataDirectory, "stop");
+      },
+    );
   },
 );
