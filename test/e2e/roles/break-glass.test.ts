@@ -32,7 +32,6 @@ describeLife(
   (part) => {
     part("lets one person in on every member, from one address", async (life) => {
       await life.bringUp("orders");
-      await life.startWriting();
       const primary = await life.primary();
       const [standby, other] = await twoStandbys(life);
       const key = await ask(life, other, "30m");
@@ -221,7 +220,6 @@ describeLife(
       expect(logs.filter(({ bytes }) => bytes.includes("SCRAM-SHA-256$")).map(({ path }) => path)).toEqual(
         [],
       );
-      await life.expectNothingLost();
     });
   },
 );

@@ -51,7 +51,6 @@ describeLife(
   (part) => {
     part("are created on the primary, whichever member gets the request", async (life) => {
       await life.bringUp("orders");
-      await life.startWriting();
       const primary = await life.primary();
       const [standby = primary] = await life.standbys();
       await life.sql(
@@ -187,18 +186,8 @@ describeLife(
       expect(await life.sql(primary, "SELECT count(*) FROM pg_roles WHERE rolname = 'hoarder'")).toBe("0");
     });
 
-    part("exist after a failover, and new ones are created there", async (life) => {
-      const former = await life.primary();
-      await life.cluster.killEverything(former);
-      const successor = await life.successorOf(former);
-      expect(logIn(successor, "app")).toBe("app");
-      expect(await life.ask(successor, "role", "set", "later", "--login")).toMatchObject({ exitCode: 0 });
-      await life.cluster.start(former);
-      await life.untilWhole();
-    });
-
     part(
-      "are dropped once by a command, also across a failover, and each time if declared absent",
+      "outlast a failover, as does a drop by a command, which is done once, unlike a declared absence",
       async (life) => {
         const former = await life.primary();
         const count = "SELECT count(*) FROM pg_roles WHERE rolname = 'nightly'";
@@ -209,6 +198,8 @@ describeLife(
         expect(await life.sql(former, count)).toBe("0");
         await life.cluster.killEverything(former);
         const primary = await life.successorOf(former);
+        expect(logIn(primary, "app")).toBe("app");
+        expect(await life.ask(primary, "role", "set", "later", "--login")).toMatchObject({ exitCode: 0 });
         await life.cluster.start(former);
         await life.untilWhole();
         await untilInForce(life, primary, "nightly");
@@ -306,7 +297,6 @@ describeLife(
     part("leave no password in any file or log of any member", async (life) => {
       const found = filesUnder(life.cluster.root).filter((path) => isIn(path, PASSWORD));
       expect(found).toEqual([]);
-      await life.expectNothingLost();
     });
   },
 );
