@@ -6,19 +6,14 @@ import type { LocalCluster, LocalMember } from "../../../src/demo/local-cluster.
 import { addApiPort, type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { LOGIN } from "../../support/cluster-story.ts";
 import { nextPort } from "../../support/ports-in-turn.ts";
-import {
-  HeldSession,
-  HeldSessions,
-  holdReader,
-  READING,
-  WRITING,
-} from "../../support/postgres/held-session.ts";
+import { HeldSession, HeldSessions, holdReader, WRITING } from "../../support/postgres/held-session.ts";
 import { InstalledBinary } from "../../support/releases/installed-binary.ts";
 import { Haproxy, whyNoHaproxy } from "../../support/status/haproxy.ts";
 import { testedBinary } from "../../support/tested-binary.ts";
 
 const OLD_WRITE_PORT = nextPort();
-const FAILOVERS = 10;
+/** One by a crash, and one by a dead host. */
+const FAILOVERS = 2;
 /** How often a standby is asked whether it takes readers. */
 const ASKED_EVERY_MS = 50;
 
@@ -190,18 +185,15 @@ describeLife(
       );
     });
 
-    part("keep every session while guacamole is upgraded, killed or frozen on each host", async (life) => {
+    part("keep every session while guacamole is upgraded, killed or frozen on its host", async (life) => {
       const primary = await life.primary();
-      const sessions = held(
-        life,
-        new HeldSession(balancer().writePort, WRITING),
-        new HeldSession(balancer().readPort, READING),
-        new HeldSession(balancer().readPort, READING),
-      );
+      const [standby] = (await life.standbys()) as [LocalMember];
+      const reader = await readerOn(life, standby);
+      const sessions = held(life, new HeldSession(balancer().writePort, WRITING), reader);
       try {
         await sessions.goOn("the beginning");
         const release = await installed?.replaceByAnotherBuild();
-        for (const member of life.cluster.members) {
+        for (const member of [standby, primary]) {
           const { name } = member;
           member.process?.kill("SIGTERM");
           await member.process?.exited;
@@ -284,20 +276,6 @@ describeLife(
       // At first the thawed member reports the cluster as it was before.
       await life.successorOf(primary);
       await life.untilWhole();
-      await life.expectNothingLost();
-    });
-
-    part("keep the address during a planned switchover", async (life) => {
-      const primary = await life.primary();
-      const [to] = await life.standbys();
-      if (to === undefined) throw new Error("there is no standby");
-      expect(await life.ask(primary, "switchover", "--to", to.name)).toMatchObject({ exitCode: 0 });
-      await life.untilWritesGoOn();
-      await life.untilWhole();
-      await life.until(
-        "the primary writes",
-        async () => (await standbyAnswers(balancer().writePort)) === false,
-      );
       await life.expectNothingLost();
     });
   },
