@@ -1,5 +1,8 @@
-/** Real PHP loses commits through transaction pooling. guacamole says so, and session pooling ends it. */
+/** Real PHP and ActiveRecord lose commits through transaction pooling. guacamole says so, and session pooling ends it. */
 import { expect } from "bun:test";
+import { appendFileSync } from "node:fs";
+import { join } from "node:path";
+import { INSTALLED, whyNoApplications } from "../../support/applications/install.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
 import { whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
 import {
@@ -7,8 +10,10 @@ import {
   bringUpPooled,
   conninfoOf,
   makePooledCluster,
+  modeSeen,
   through,
 } from "../../support/pooler/pooled-life.ts";
+import { bareEnvironment } from "../../support/tested-binary.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 function whyNoPhp(): string | null {
@@ -34,6 +39,14 @@ const HOLDS = `$db = new PDO('pgsql:' . $argv[1]); $held = $db->prepare('SELECT 
   try { $db->beginTransaction(); $db->exec('INSERT INTO t VALUES (0)'); $held = null; $db->commit(); echo 'committed'; }
   catch (PDOException $e) { echo 'error'; }`;
 
+/** `reset_column_information` frees the connection's statements. The program then stays connected until its input ends, as an application does. */
+const RAILS_COMMITS = `$LOAD_PATH.reject! { |path| path.start_with?("/usr/lib/", "/usr/local/lib/") }
+  require "active_record"
+  ActiveRecord::Base.establish_connection(ARGV[0])
+  class Order < ActiveRecord::Base; end
+  Order.transaction { Order.find(Order.create!.id); Order.reset_column_information }
+  print "committed"; STDOUT.flush; STDIN.read`;
+
 const m2 = (life: ClusterLife) => life.cluster.member("m2");
 const php = (life: ClusterLife, code: string, user: string = APP.user) =>
   Bun.spawn(["php", "-r", code, conninfoOf(m2(life), { user })], { stdin: "pipe", stdout: "pipe" });
@@ -44,6 +57,26 @@ async function commit(life: ClusterLife): Promise<string> {
   await life.sql(primary, "TRUNCATE t", APP.database);
   const reported = await php(life, COMMITS).stdout.text();
   return `${reported} ${await life.sql(primary, "SELECT count(*) FROM t", APP.database)}`;
+}
+
+/** @returns how many rows the reported commit has left. */
+async function commitWithRails(
+  life: ClusterLife,
+  options: string,
+  meanwhile = async () => {},
+): Promise<string> {
+  const [primary, { host, poolerPort }] = [await life.primary(), life.cluster.member("m2")];
+  await life.sql(primary, "TRUNCATE orders", APP.database);
+  const url = `postgresql://${APP.user}:${APP.password}@${host.address}:${poolerPort}/${APP.database}?${options}`;
+  const rails = Bun.spawn([join(INSTALLED, "ruby"), "-e", RAILS_COMMITS, url], {
+    env: bareEnvironment(),
+    stdin: "pipe",
+  });
+  expect(new TextDecoder().decode((await rails.stdout.getReader().read()).value)).toBe("committed");
+  await meanwhile();
+  await rails.stdin.end();
+  await rails.exited;
+  return life.sql(primary, "SELECT count(*) FROM orders", APP.database);
 }
 
 async function warnings(life: ClusterLife): Promise<string> {
@@ -73,10 +106,19 @@ async function configure(life: ClusterLife, name: string, value: string): Promis
 
 describeLife(
   "a failed DEALLOCATE of a pooled client",
-  () => makePooledCluster(),
+  () => {
+    const cluster = makePooledCluster();
+    for (const { configPath } of cluster.members) appendFileSync(configPath, 'first-mode = "transaction"\n');
+    return cluster;
+  },
   (part) => {
+    part("the hosts' files choose transaction pooling with first-mode, which is no warning", async (life) => {
+      await bringUpPooled(life, "chosen", null);
+      expect(await modeSeen(m2(life))).toBe("transaction");
+      expect((await life.now()).warnings.map(({ code }) => code)).not.toContain("pooler-mode-unchosen");
+    });
+
     part("a direct client, a reader, a typing error and an imitated line blame nobody", async (life) => {
-      await bringUpPooled(life);
       const primary = await life.primary();
       await through(life, m2(life), "CREATE TABLE t (a int)");
       const { stdout: pid } = await through(life, m2(life), "SELECT pg_backend_pid()");
@@ -126,6 +168,26 @@ describeLife(
       await life.until("it has ended", async () => (await warnings(life)) === "");
     });
 
+    part("Rails keeps its commit with its workaround", async (life) => {
+      await life.command("pooler", "set", "--role", APP.user, "--mode", "default");
+      await life.command("config", "set", "log_line_prefix=%m [%p] %q%u@%d ", "--yes");
+      await through(life, m2(life), "CREATE TABLE orders (id bigserial PRIMARY KEY)");
+      expect(await commitWithRails(life, "prepared_statements=false")).toBe("1");
+    });
+
+    part(
+      "without it, the lost commit is found under Debian's log prefix, and session pooling keeps the next",
+      async (life) => {
+        const untilNamed = () =>
+          life.until("the role is warned of", async () =>
+            /DEALLOCATE a\d+ of .* app has failed/.test(await warnings(life)),
+          );
+        expect(await commitWithRails(life, "prepared_statements=true", untilNamed)).toBe("0");
+        await life.command("pooler", "set", "--role", APP.user, "--mode", "session");
+        expect(await commitWithRails(life, "prepared_statements=true")).toBe("1");
+      },
+    );
+
     part(
       "it is seen under other prefixes, in CSV and in JSON, and a log without errors is told of",
       async (life) => {
@@ -146,5 +208,5 @@ describeLife(
       },
     );
   },
-  whyNoPgBouncer() ?? whyNoPhp(),
+  whyNoPgBouncer() ?? whyNoPhp() ?? whyNoApplications(),
 );
