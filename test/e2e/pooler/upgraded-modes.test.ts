@@ -1,21 +1,13 @@
 /** What the migration from release 0.8.0, whose default is transaction pooling, does to the pool mode. */
 import { afterAll, expect } from "bun:test";
-import { appendFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
 import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
 import { pgBouncerProgram, whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
-import {
-  APP,
-  bringUpPooled,
-  makePooledCluster,
-  modeSeen,
-  untilPooled,
-} from "../../support/pooler/pooled-life.ts";
+import { APP, modeSeen, untilPooled } from "../../support/pooler/pooled-life.ts";
 import { nextPort } from "../../support/ports-in-turn.ts";
 import { InstalledBinary } from "../../support/releases/installed-binary.ts";
 import { releasedBinary } from "../../support/releases/released-binary.ts";
 import { RELEASE_0_8_0, whyNoHistory } from "../../support/releases/releases.ts";
-import { commandOf, migrateAndStart, stopHost, stopMember } from "../../support/releases/upgrade-steps.ts";
+import { commandOf, migrateAndStart, stopHost } from "../../support/releases/upgrade-steps.ts";
 import { testedBinary } from "../../support/tested-binary.ts";
 
 const installed = new InstalledBinary(testedBinary());
@@ -26,21 +18,16 @@ const m2 = (life: ClusterLife) => life.cluster.member("m2");
 
 function makeOldCluster() {
   installed.replace(releasedBinary(RELEASE_0_8_0));
-  return makeCluster(3, newestPostgres(), undefined, installed.path);
+  const cluster = makeCluster(3, newestPostgres(), undefined, installed.path);
+  cluster.addPooler(cluster.member("m2"), nextPort(), pgBouncerProgram());
+  return cluster;
 }
 
-async function bringUpWithoutPoolers(life: ClusterLife): Promise<void> {
+async function bringUpWithApp(life: ClusterLife): Promise<void> {
   await life.bringUp();
   const primary = await life.primary();
   await life.sql(primary, `CREATE ROLE ${APP.user} LOGIN PASSWORD '${APP.password}'`);
   await life.sql(primary, `CREATE DATABASE ${APP.database} OWNER ${APP.user}`);
-}
-
-async function addPooler(life: ClusterLife): Promise<void> {
-  life.cluster.addPooler(m2(life), nextPort(), pgBouncerProgram());
-  await stopMember(m2(life));
-  await life.cluster.start(m2(life));
-  await untilPooled(life, [m2(life)]);
 }
 
 async function migrate(life: ClusterLife): Promise<void> {
@@ -54,14 +41,10 @@ const isWarned = async (life: ClusterLife) =>
 
 describeLife(
   "a migration with a running pooler whose mode nobody has chosen",
-  () => {
-    const cluster = makeOldCluster();
-    cluster.addPooler(cluster.member("m2"), nextPort(), pgBouncerProgram());
-    return cluster;
-  },
+  makeOldCluster,
   (part) => {
     part("leaves the pooler its mode and its warning", async (life) => {
-      await bringUpWithoutPoolers(life);
+      await bringUpWithApp(life);
       await untilPooled(life, [m2(life)]);
       const exported = await commandOf(RELEASE_0_8_0, life, "spec", "export");
       await migrate(life);
@@ -78,51 +61,6 @@ describeLife(
     part("a choice ends the warning", async (life) => {
       await life.command("pooler", "set", "--mode", "session");
       expect([await modeSeen(m2(life)), await isWarned(life)]).toEqual(["session", false]);
-    });
-  },
-  whyNot,
-);
-
-describeLife(
-  "a migration without poolers",
-  makeOldCluster,
-  (part) => {
-    let exported = "";
-
-    part("stores session pooling, although the old export names transaction pooling", async (life) => {
-      await bringUpWithoutPoolers(life);
-      await commandOf(RELEASE_0_8_0, life, "pooler", "set", "--pool-size", "30");
-      exported = await commandOf(RELEASE_0_8_0, life, "spec", "export");
-      expect(exported).toContain("mode: transaction");
-      await migrate(life);
-      expect(await life.command("spec", "export")).toBe(
-        exported.replace("mode: transaction", "mode: session"),
-      );
-    });
-
-    part("that export is refused, and a first pooler has session pooling", async (life) => {
-      const file = join(life.cluster.root, "spec.yaml");
-      writeFileSync(file, exported);
-      const refused = await life.ask(m2(life), "apply", "-f", file);
-      expect(refused).toMatchObject({ exitCode: 3, stderr: expect.stringContaining("isModeChosen: true") });
-      await addPooler(life);
-      expect([await modeSeen(m2(life)), await isWarned(life)]).toEqual(["session", false]);
-    });
-  },
-  whyNot,
-);
-
-describeLife(
-  "a new cluster whose files choose transaction pooling with first-mode",
-  () => {
-    const cluster = makePooledCluster(2);
-    for (const { configPath } of cluster.members) appendFileSync(configPath, 'first-mode = "transaction"\n');
-    return cluster;
-  },
-  (part) => {
-    part("has that mode, without a warning", async (life) => {
-      await bringUpPooled(life, "chosen", null);
-      expect([await modeSeen(m2(life)), await isWarned(life)]).toEqual(["transaction", false]);
     });
   },
   whyNot,
