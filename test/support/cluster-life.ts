@@ -10,7 +10,11 @@ import { EXIT } from "../../src/cli/client/exit-code.ts";
 import { SCHEDULE_AUTHOR } from "../../src/cluster/backup/job-records.ts";
 import { logsOf } from "../../src/demo/failure-logs.ts";
 import type { LocalCluster, LocalMember, MemberHost } from "../../src/demo/local-cluster.ts";
-import { createLedgerDatabase, type LedgerServer } from "../../src/postgres/ledger-writer.ts";
+import {
+  createLedgerDatabase,
+  type LedgerOptions,
+  type LedgerServer,
+} from "../../src/postgres/ledger-writer.ts";
 import type { Installation } from "../../src/postgres/versions.ts";
 import { ClusterStory, describeStory, LOGIN } from "./cluster-story.ts";
 import { currentStatus } from "./current-status.ts";
@@ -23,6 +27,7 @@ import { remember, removed } from "./runner/left-behind.ts";
 import { bareEnvironment, guacamole, type Run, testedBinary } from "./tested-binary.ts";
 
 const LOG_LINES_SHOWN = 40;
+const SLOW_WRITES_PAUSE_MS = 60;
 
 type FormSwitches = Parameters<LocalCluster["form"]>[1];
 
@@ -103,7 +108,7 @@ export class ClusterLife extends ClusterStory {
   }
 
   /** From now on rows are written, through everything that happens: to the servers, or through what stands before them. */
-  async startWriting(balancer: LedgerServer | null = null): Promise<void> {
+  async startWriting(balancer: LedgerServer | null = null, how: Partial<LedgerOptions> = {}): Promise<void> {
     const { socketDirectory, postgresPort } = await this.primary();
     await createLedgerDatabase({ ...LOGIN, socketDirectory, port: postgresPort });
     const members = this.cluster.members.map((member) => ({
@@ -111,7 +116,12 @@ export class ClusterLife extends ClusterStory {
       host: member.host.address,
       port: member.postgresPort,
     }));
-    await this.writeTo(balancer === null ? members : [balancer]);
+    await this.writeTo(balancer === null ? members : [balancer], how);
+  }
+
+  /** The same at a fraction of the processor time, for a story that is not about the last commits before a fault. */
+  startWritingSlowly(): Promise<void> {
+    return this.startWriting(null, { pauseMs: SLOW_WRITES_PAUSE_MS });
   }
 
   seenByAny(): Promise<ClusterDocument | null> {

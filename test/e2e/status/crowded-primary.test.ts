@@ -90,16 +90,11 @@ describeLife(
       async (life) => {
         await life.bringUp();
         await life.command("topology", "set", "--timing", "lan");
-        await life.startWriting();
+        await life.startWritingSlowly();
         const primary = await life.primary();
         const epoch = (await life.now()).reign?.epoch;
-        for (const catalog of [
-          "pg_class",
-          "pg_attribute",
-          "pg_db_role_setting",
-          "pg_authid",
-          "pg_database",
-        ]) {
+        // One of a database, and one that all share. test/postgres/status/lock-witness.test.ts tries the others.
+        for (const catalog of ["pg_class", "pg_authid"]) {
           const holder = session(primary);
           try {
             const [own] = await holder`SELECT pg_backend_pid() AS pid`;
