@@ -66,12 +66,97 @@ async function failOver(life: ClusterLife, primary: LocalMember, successor: Loca
 }
 
 describeLife(
-  "replay that is held up",
+  "remedies for sick members, and for replay that is held up",
   () => makeCluster(3),
   (part) => {
+    part(
+      "restart and rebuild a standby that its member cannot reach, and that feeds the other",
+      async (life) => {
+        await life.bringUp("remedies");
+        await life.startWritingSlowly();
+        await life.command("pause", "--reason", "nothing heals by itself");
+        const [primary, sick, follower] = await roles(life);
+        await life.command("topology", "set", "--upstream", `${follower.name}=${sick.name}`);
+        for (const remedy of ["restart", "reinit"]) {
+          await life.seen(
+            "commits wait for it alone",
+            ({ reign }) => reign?.pendingCohort === null && reign.cohort.standbys.join() === sick.name,
+          );
+          const before = life.cluster.postmasterPid(sick);
+          await takeSocket(life, sick);
+          await succeeds(life, primary, "member", remedy, sick.name, "--yes");
+          expect(life.cluster.postmasterPid(sick)).not.toBe(before);
+          expect(await life.sql(sick, "SELECT pg_is_in_recovery()")).toBe("t");
+        }
+        await succeeds(life, primary, "restart", sick.name, follower.name);
+        await life.command("topology", "set", "--upstream", `${follower.name}=primary`);
+        await life.expectNothingLost();
+      },
+    );
+
+    part("restart a primary that takes no session of its member, and switch over from one", async (life) => {
+      const [primary, target] = await roles(life);
+      const { reign } = await life.now();
+      await takeSocket(life, primary);
+      await succeeds(life, target, "member", "restart", primary.name);
+      await life.untilWhole();
+      expect((await life.now()).reign?.epoch).toBe(reign?.epoch ?? -1);
+      await takeSocket(life, primary);
+      await succeeds(life, target, "switchover", target.name);
+      await life.untilWhole();
+      await life.untilWritesGoOn();
+      await life.expectNothingLost();
+    });
+
+    part("cancel a switchover whose checkpoint hangs", async (life) => {
+      const [primary, target] = await roles(life);
+      const pid = await processOf(life, primary, "checkpointer");
+      const before = life.cluster.postmasterPid(primary);
+      process.kill(pid, "SIGSTOP");
+      const begun = await life.command("switchover", target.name, "--no-wait", "--output", "json");
+      await life.command("operation", "cancel", (JSON.parse(begun) as OperationDocument).id);
+      process.kill(pid, "SIGCONT");
+      await life.sql(primary, "CHECKPOINT");
+      await life.untilWritesGoOn();
+      expect(life.cluster.postmasterPid(primary)).toBe(before);
+      await life.command("resume");
+    });
+
+    part("a restart fails, or is refused, if a value cannot come into force", async (life) => {
+      await life.command("config", "set", "max_prepared_transactions=5", "--restart");
+      const [primary] = await roles(life);
+      await life.sql(primary, "BEGIN; CREATE TABLE kept (); PREPARE TRANSACTION 'kept'");
+      const refused = await life.ask(primary, "config", "set", "max_prepared_transactions=0", "--restart");
+      expect(refused.stderr).toContain(wording("validate-parameters-nothing-was-changed"));
+      const reset = await life.ask(primary, "config", "reset", "max_prepared_transactions");
+      expect(reset.exitCode).toBe(0);
+      const pending = await life.ask(primary, "restart", "--pending-only");
+      expect(pending.stderr).toContain(wording("transaction-is-prepared"));
+      expect(pending.exitCode).toBe(3);
+      const all = await life.ask(primary, "restart");
+      expect(all.stderr).toContain(wording("not-in-force"));
+      expect(all.exitCode).toBe(5);
+      await life.sql(await life.primary(), "COMMIT PREPARED 'kept'");
+      await life.command("config", "set", "max_prepared_transactions=0", "--restart");
+      expect(await shown(life, "max_prepared_transactions")).toEqual(["0", "0", "0"]);
+    });
+
+    part("one restart raises a shared limit and lowers another", async (life) => {
+      const said = await life.command(
+        "config",
+        "set",
+        "max_connections=90",
+        "max_worker_processes=12",
+        "--restart",
+      );
+      expect(said).not.toContain(wording("pending-restart"));
+      expect(said).not.toContain(wording("render-parameters-pending-restart"));
+      expect(await shown(life, "max_connections")).toEqual(["90", "90", "90"]);
+      expect(await shown(life, "max_worker_processes")).toEqual(["12", "12", "12"]);
+      await life.expectNothingLost();
+    });
+
     part("a pause stays while no commit needs the standby, and is ended after a failover", async (life) => {
-      await life.bringUp("replay");
-      await life.startWriting();
       const [primary, successor, paused] = await roles(life);
       await life.sql(paused, "SELECT pg_wal_replay_pause()");
       await life.command("member", "set", paused.name, "--failover", "no");
@@ -164,99 +249,6 @@ describeLife(
         async () => (await life.sql(low, "SHOW max_connections")) === "130",
       );
       await life.untilWritesGoOn();
-      await life.expectNothingLost();
-    });
-  },
-);
-
-describeLife(
-  "remedies for sick members",
-  () => makeCluster(3),
-  (part) => {
-    part(
-      "restart and rebuild a standby that its member cannot reach, and that feeds the other",
-      async (life) => {
-        await life.bringUp("remedies");
-        await life.startWriting();
-        await life.command("pause", "--reason", "nothing heals by itself");
-        const [primary, sick, follower] = await roles(life);
-        await life.command("topology", "set", "--upstream", `${follower.name}=${sick.name}`);
-        for (const remedy of ["restart", "reinit"]) {
-          await life.seen(
-            "commits wait for it alone",
-            ({ reign }) => reign?.pendingCohort === null && reign.cohort.standbys.join() === sick.name,
-          );
-          const before = life.cluster.postmasterPid(sick);
-          await takeSocket(life, sick);
-          await succeeds(life, primary, "member", remedy, sick.name, "--yes");
-          expect(life.cluster.postmasterPid(sick)).not.toBe(before);
-          expect(await life.sql(sick, "SELECT pg_is_in_recovery()")).toBe("t");
-        }
-        await succeeds(life, primary, "restart", sick.name, follower.name);
-        await life.command("topology", "set", "--upstream", `${follower.name}=primary`);
-        await life.expectNothingLost();
-      },
-    );
-
-    part("restart a primary that takes no session of its member, and switch over from one", async (life) => {
-      const [primary, target] = await roles(life);
-      const { reign } = await life.now();
-      await takeSocket(life, primary);
-      await succeeds(life, target, "member", "restart", primary.name);
-      await life.untilWhole();
-      expect((await life.now()).reign?.epoch).toBe(reign?.epoch ?? -1);
-      await takeSocket(life, primary);
-      await succeeds(life, target, "switchover", target.name);
-      await life.untilWhole();
-      await life.untilWritesGoOn();
-      await life.expectNothingLost();
-    });
-
-    part("cancel a switchover whose checkpoint hangs", async (life) => {
-      const [primary, target] = await roles(life);
-      const pid = await processOf(life, primary, "checkpointer");
-      const before = life.cluster.postmasterPid(primary);
-      process.kill(pid, "SIGSTOP");
-      const begun = await life.command("switchover", target.name, "--no-wait", "--output", "json");
-      await life.command("operation", "cancel", (JSON.parse(begun) as OperationDocument).id);
-      process.kill(pid, "SIGCONT");
-      await life.sql(primary, "CHECKPOINT");
-      await life.untilWritesGoOn();
-      expect(life.cluster.postmasterPid(primary)).toBe(before);
-      await life.command("resume");
-    });
-
-    part("a restart fails, or is refused, if a value cannot come into force", async (life) => {
-      await life.command("config", "set", "max_prepared_transactions=5", "--restart");
-      const [primary] = await roles(life);
-      await life.sql(primary, "BEGIN; CREATE TABLE kept (); PREPARE TRANSACTION 'kept'");
-      const refused = await life.ask(primary, "config", "set", "max_prepared_transactions=0", "--restart");
-      expect(refused.stderr).toContain(wording("validate-parameters-nothing-was-changed"));
-      const reset = await life.ask(primary, "config", "reset", "max_prepared_transactions");
-      expect(reset.exitCode).toBe(0);
-      const pending = await life.ask(primary, "restart", "--pending-only");
-      expect(pending.stderr).toContain(wording("transaction-is-prepared"));
-      expect(pending.exitCode).toBe(3);
-      const all = await life.ask(primary, "restart");
-      expect(all.stderr).toContain(wording("not-in-force"));
-      expect(all.exitCode).toBe(5);
-      await life.sql(await life.primary(), "COMMIT PREPARED 'kept'");
-      await life.command("config", "set", "max_prepared_transactions=0", "--restart");
-      expect(await shown(life, "max_prepared_transactions")).toEqual(["0", "0", "0"]);
-    });
-
-    part("one restart raises a shared limit and lowers another", async (life) => {
-      const said = await life.command(
-        "config",
-        "set",
-        "max_connections=90",
-        "max_worker_processes=12",
-        "--restart",
-      );
-      expect(said).not.toContain(wording("pending-restart"));
-      expect(said).not.toContain(wording("render-parameters-pending-restart"));
-      expect(await shown(life, "max_connections")).toEqual(["90", "90", "90"]);
-      expect(await shown(life, "max_worker_processes")).toEqual(["12", "12", "12"]);
       await life.expectNothingLost();
     });
   },
