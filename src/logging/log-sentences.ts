@@ -96,6 +96,7 @@ const SENTENCES = Object.entries({
   "restore.in-place": "The restored data has replaced the data directory.",
   "upgrade.given-up": "The major version upgrade was abandoned.",
   "link.troubled": "The link to the other site does not work.",
+  "site.role-dropped": "The other site's role was dropped, because the link was removed.",
   "(slots|declared).failed": "A managed role, database or replication slot could not be changed.",
   "declared.drift-corrected": "The managed {kind} {name} differed from the spec, and was corrected.",
   "break-glass.ended": "The break-glass access of {role} has ended.",

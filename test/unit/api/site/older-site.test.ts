@@ -13,6 +13,7 @@ import { OLDER_RELEASE_REMEDY, OLDEST_LEVEL } from "../../../../src/cluster/feat
 import { describeOwnSite, siteMessageOf } from "../../../../src/cluster/site/exchange.ts";
 import type { LinkStatus } from "../../../../src/cluster/site/link.ts";
 import { OLDER_SITE_CLAUSE } from "../../../../src/cluster/site/older-site.ts";
+import { messageToUnlinkedSite } from "../../../../src/cluster/site/unlinked.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import * as httpModule from "../../../../src/system/http.ts";
 import { after, LINK_ID, LINK_SECRET, linkedStates } from "../../../support/site/linked-states.ts";
@@ -74,6 +75,17 @@ describe("a request", () => {
       status === 200 ? { mirror: {} } : { code: "link-refused", detail: WITH_REMEDY },
     );
     expect(fake.state).toEqual(first);
+  });
+
+  test("of a site that has removed the link has no level, and learns that this site accepts writes", async () => {
+    const link = defined(second.link, "linked");
+    const removed = {
+      link: { ...link, other: defined(link.other, "linked") },
+      site: describeOwnSite(second),
+    };
+    const answer = await memberOf(first).post("exchange", messageToUnlinkedSite(removed));
+    expect(answer.status).toBe(200);
+    expect(await read<object>(answer)).toMatchObject({ mirrorHash: expect.any(String) });
   });
 
   test("that reports a promotion is refused, and still demotes this site", async () => {
