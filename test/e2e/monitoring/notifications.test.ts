@@ -32,7 +32,7 @@ function untilTold(life: ClusterLife, ...all: readonly string[]): Promise<void> 
 describeLife("three members with a webhook", makeNotifyingCluster, (part) => {
   part("send a test from each host, and say what the receiver answered", async (life) => {
     await life.bringUp("orders");
-    await life.startWriting();
+    await life.startWritingSlowly();
     expect((await life.command("notify", "test")).match(/webhook +accepted +HTTP 204/g)).toHaveLength(3);
     expect(receiver.accepted.find(({ name }) => name === "notifications.test")).toMatchObject({
       hint: expect.any(String),

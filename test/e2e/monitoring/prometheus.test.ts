@@ -46,7 +46,7 @@ describeLife(
       await life.command("config", "set", "archive_mode=on", "archive_command=true", "--restart");
       await life.command("slot", "add", "barman");
       await life.command("backup", "create", "--member", "m2");
-      await life.startWriting();
+      await life.startWritingSlowly();
       const made = await life.command(
         "token",
         "create",

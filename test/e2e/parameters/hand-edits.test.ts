@@ -41,7 +41,7 @@ describeLife(
   (part) => {
     part("the access files in each data directory say that they are not read", async (life) => {
       await life.bringUp("edits");
-      await life.startWriting();
+      await life.startWritingSlowly();
       for (const member of await roles(life))
         for (const name of ["pg_hba.conf", "pg_ident.conf"])
           expect(readFileSync(join(member.dataDirectory, name), "utf8")).toMatch(/^# While guacamole runs/);

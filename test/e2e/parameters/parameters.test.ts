@@ -58,7 +58,7 @@ describeLife(
       "are in effect on every member; a member's value wins over a role's, and that over the cluster's",
       async (life) => {
         await life.bringUp("parameters");
-        await life.startWriting();
+        await life.startWritingSlowly();
         const [m1, m2] = life.cluster.members as readonly [LocalMember, LocalMember, LocalMember];
         await config(life, m2, "set", "work_mem=64MB", "log_min_duration_statement=1s");
         await untilShown(life, "work_mem", ["64MB", "64MB", "64MB"]);

@@ -131,7 +131,7 @@ describeLife(
 
     part("members hold only the checks of the file that asks for it", async (life) => {
       await life.bringUp("orders");
-      await life.startWriting();
+      await life.startWritingSlowly();
       present = await startHaproxy(life);
       // Checks are counted by their connections, so this one must keep none.
       unheld = await startHaproxy(life, (config) =>

@@ -78,7 +78,7 @@ describeLife(
     part(
       "a primary without its shared memory is not called writable, and is replaced after a pause",
       async (life) => {
-        await life.startWriting();
+        await life.startWritingSlowly();
         const primary = await life.primary();
         // The statistics of some hundred tables need a segment of their own.
         await life.sql(
