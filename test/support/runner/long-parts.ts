@@ -141,7 +141,7 @@ const CROSS_PARTS = {
     ...filesIn("test/unit", "store/damage"),
   ],
   "releases-in-use": [
-    // Each of their six members has the scheduling weight of a whole test, so other tests would starve beside them.
+    // Each of their members has a session, and where the runs get no shares of the processors, other tests would starve beside them.
     { path: "test/e2e/members/upgrade-with-sites.test.ts", needsAllCores: true },
     { path: "test/e2e/members/migration-with-sites.test.ts", needsAllCores: true },
     ...e2e("upgrade-with-replication"),
@@ -185,7 +185,7 @@ const SUBJECT_EXTRAS: Readonly<Record<string, Runs>> = {
     ...using({ GUACAMOLE_TEST_MAJORS: "17,18", CHANGES_OF_PRIMARY: "3" }, e2e("logical-replication")),
     ...using(NEWEST, e2e("upstreams")),
   ],
-  pooler: e2e("planned-changes"),
+  pooler: using({ SWITCHOVERS: "10" }, e2e("planned-changes")),
   status: e2e("said-and-done"),
   console: paths("test/project"),
 };
