@@ -6,7 +6,11 @@ import { LARGE_SEARCHES, LARGEST_SEARCHES, SMALL_SEARCHES } from "./searches.ts"
 import { spawnSearch } from "./spawn-search.ts";
 
 const HOUR_MS = 3_600_000;
-const BY_SIZE = { small: SMALL_SEARCHES, large: LARGE_SEARCHES, largest: LARGEST_SEARCHES };
+const BY_SIZE: Readonly<Record<string, object>> = {
+  small: SMALL_SEARCHES,
+  large: LARGE_SEARCHES,
+  largest: LARGEST_SEARCHES,
+};
 const CHOSEN = BY_SIZE[process.env["SEARCH_SIZE"] ?? "small"];
 const NAMES = shareOf(Object.keys(defined(CHOSEN, "SEARCH_SIZE is small, large or largest")));
 
