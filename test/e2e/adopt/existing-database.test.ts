@@ -31,6 +31,8 @@ describeLife(
     part("is shown with what a takeover keeps and changes, and runs on untouched", async (life) => {
       const member = life.cluster.member("m1");
       startOldPrimary(life, member, RULES, OLD);
+      for (const statement of ["ALTER SYSTEM SET random_page_cost = 1.5", "SELECT pg_reload_conf()"])
+        await life.sql(member, statement);
       startOldStandby(life, member, life.cluster.member("m2"));
       await life.sql(member, "CREATE TABLE kept AS SELECT generate_series(1, 1000) AS id");
       const postmaster = life.cluster.postmasterPid(member);
@@ -85,9 +87,10 @@ describeLife(
         for (const each of life.cluster.members) {
           expect(await life.sql(each, "SELECT count(*) FROM kept")).toBe("1000");
           const settings = "current_setting('work_mem'), current_setting('maintenance_work_mem')";
-          expect(await life.sql(member, `SELECT ${settings}, current_setting('app.motto')`)).toBe(
+          expect(await life.sql(each, `SELECT ${settings}, current_setting('app.motto')`)).toBe(
             "7MB|77MB|it's ours",
           );
+          expect(await life.sql(each, "SHOW random_page_cost")).toBe("1.5");
         }
         const rules = await life.ask(member, "hba", "show");
         expect(rules.stdout).toContain("10.9.0.0/16");
