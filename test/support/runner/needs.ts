@@ -49,10 +49,10 @@ export function needsPatroni({ path }: TestRun): boolean {
 }
 
 /** Whether a run includes a test that starts the applications of `test/support/applications`. */
-export function needsApplications({ path }: TestRun): boolean {
+export function needsApplications({ path, without = [] }: TestRun): boolean {
   const own = path.replace(/^\.\//, "");
-  return TEST_FILES.some(
-    (file) => file.path.startsWith(own) && readSource(file).text.includes("/applications/install.ts"),
+  return TEST_FILES.filter((file) => file.path.startsWith(own) && !without.includes(file.path)).some((file) =>
+    readSource(file).text.includes("/applications/install.ts"),
   );
 }
 
