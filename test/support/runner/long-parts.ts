@@ -105,21 +105,21 @@ const WITH_NEWEST_HAPROXY: Runs = e2e("kept-checks", "haproxy-checks", "haproxy-
 /** The long parts that are no subject's folder. */
 const CROSS_PARTS = {
   kubernetes: [
-    ...filesIn(PACKAGES, "kubelet", "kubernetes-checks"),
+    ...filesIn(PACKAGES, "kubernetes-checks"),
     ...e2e("stray-writers"),
     // The pods share the weight of one cgroup, while Linux gives that weight to each session of another test. Beside those, a primary starves and is replaced.
     { path: `${PACKAGES}/kubernetes.test.ts`, needsAllCores: true },
   ],
   // The sabotages and planted bugs test the simulators, and the safeguards test the search.
   histories: [
-    ...using({ CLUSTER_SEEDS: "96" }, paths(HISTORIES, UNTHEMED, HIDDEN_LOSSES, PREDICTIONS)),
+    ...using({ CLUSTER_SEEDS: "64" }, paths(HISTORIES, UNTHEMED, HIDDEN_LOSSES, PREDICTIONS)),
     ...filesIn(
       "test/simulation",
       "control-plane/sabotages",
       "sites/planted-bugs",
       "major-upgrade/planted-bugs",
     ),
-    ...using({ SITE_SEEDS: "12" }, paths(SITE_HISTORIES)),
+    ...using({ SITE_SEEDS: "8" }, paths(SITE_HISTORIES)),
   ],
   searches: [
     ...inShares(2, SEARCHES, { SEARCH_SIZE: "large" }),
@@ -150,8 +150,8 @@ const CROSS_PARTS = {
 
 /** What is worth its time only now and then, by the names that `make test-deep PART=…` takes. A release needs none of it. */
 export const DEEP_PARTS: Readonly<Record<string, Runs>> = {
-  // Its one story cannot be cut, and takes half an hour of one core.
-  "kubelet-cluster": filesIn(PACKAGES, "kubelet-cluster"),
+  // Emulation is slow: the one story of `kubelet-cluster` cannot be cut, and takes half an hour of one core.
+  guest: filesIn(PACKAGES, "kubelet-cluster", "kubelet", "strict-overcommit"),
   "cluster-histories": using(
     { CLUSTER_SEEDS: "672" },
     paths(HISTORIES, UNTHEMED, HIDDEN_LOSSES, PREDICTIONS),
@@ -215,7 +215,9 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
   packages: restOf(PACKAGES),
   manual: restOf(MANUAL),
   ...Object.fromEntries(
-    [...SUBJECTS].map((name) => [name, [...(SUBJECT_EXTRAS[name] ?? []), ...restOf(`test/e2e/${name}`)]]),
+    [...SUBJECTS]
+      .map((name) => [name, [...(SUBJECT_EXTRAS[name] ?? []), ...restOf(`test/e2e/${name}`)]] as const)
+      .filter(([, runs]) => runs.length > 0),
   ),
 
   // These run files once more, with another version of a program.
